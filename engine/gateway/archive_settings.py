@@ -1,6 +1,6 @@
-"""The settings of the archive as SQL has them: their names, and the texts of their values.
+"""This module defines the SQL names of the archive settings, and parses and formats their values.
 
-Leaves to others: keeping them (`catalog/archiving.py`), the statements that change them (`admin/commands/backups.py`).
+`catalog/archiving.py` stores them, and `admin/commands/backups.py` has the statements that change them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _LONGEST_S = 100 * 365 * 86_400
 
 @dataclass(frozen=True, slots=True)
 class ArchiveSetting:
-    """One of them. field: of `ArchiveSettings`; those that end with `_s` are spans of time."""
+    """This describes one archive setting. `field` is its field in `ArchiveSettings`, where `_s` marks a duration."""
 
     name: str
     field: str
@@ -27,26 +27,26 @@ class ArchiveSetting:
 
     @property
     def names_file(self) -> bool:
-        """Whether its value is a place outside of the database."""
+        """Return whether the value is a location outside the database."""
         return self.field in ("location", "key_file")
 
     def text(self, settings: ArchiveSettings) -> str:
-        """Its value, as SHOW gives it."""
+        """Return the setting's value as SHOW displays it."""
         value = getattr(settings, self.field)
         return value if isinstance(value, str) else shown(round(value * 1000))
 
     def value(self, text: str | None) -> str | float:
-        """What a text means for its field; None means the default. Raises ProgrammingError (22023)."""
+        """Parse a value for the setting's field, or return the default for None. Raises ProgrammingError (22023)."""
         default: str | float = getattr(ArchiveSettings(), self.field)
         if text is None:
             return default
-        if self.field == "key_file" and text:  # The next process may begin in another directory.
+        if self.field == "key_file" and text:  # The next process may start in another directory.
             return os.path.abspath(os.path.expanduser(text))  # noqa: PTH100, PTH111  (Path raises for "~nobody-here")
         if self.names_file:
             return text
         if self.field == "capture":
             return capture_setting(streamed_keys(text))
-        from ..parser.timestamps import span_us  # Late: it loads the time zones.
+        from ..parser.timestamps import span_us  # Imported lazily: it loads the time zones.
 
         span_s = (span_us(text) or 0) / 1e6
         if not 1 <= span_s <= _LONGEST_S:
@@ -74,9 +74,8 @@ OF_ARCHIVE = {
         ),
     )
 }
-"""By name."""
 
 
 def texts_of(settings: ArchiveSettings) -> dict[str, str]:
-    """The values of all, by name."""
+    """Return the displayed values of all archive settings, by name."""
     return {name: setting.text(settings) for name, setting in OF_ARCHIVE.items()}

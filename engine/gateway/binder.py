@@ -1,4 +1,4 @@
-"""The planner's questions, answered by the gateway's DuckDB."""
+"""This module uses the gateway's DuckDB to bind, parse and estimate queries for the planner."""
 
 from __future__ import annotations
 
@@ -30,8 +30,10 @@ _OF_PARTS = {
     "date_diff": "date_diff",
     "datediff": "date_diff",
 }
-"""Functions whose first argument is a part of a date, which sqlglot writes in capitals and DuckDB takes in any case;
-and the names that sqlglot gives them."""
+"""This maps functions whose first argument is a date part to their names in sqlglot.
+
+sqlglot writes the date part in uppercase, and DuckDB accepts any case.
+"""
 
 CONSISTENT = """
     coalesce(stability, 'CONSISTENT') = 'CONSISTENT'
@@ -41,10 +43,13 @@ CONSISTENT = """
         ['TIMESTAMP WITH TIME ZONE', 'TIMESTAMPTZ_NS', 'TIME WITH TIME ZONE']
     )
 """
-"""Whether a call has the same value on every shard. Those of zoned times have: shards know the session's TimeZone."""
+"""This condition is true for a function that returns the same value on every shard.
+
+That includes functions of zoned times, because shards have the session's TimeZone.
+"""
 
 
-# With the full names of functions, which a macro of the user may have without the schema.
+# Function names are fully qualified, since a user's macro may shadow the bare names.
 _FUNCTIONS = f"""
     SELECT system.main.lower(function_name),
            CASE WHEN system.main.bool_or(function_type = 'macro') THEN 'macro' ELSE system.main.max(function_type) END,
@@ -59,16 +64,18 @@ _EVERY = "FROM system.main.duckdb_functions()"
 _BUILT_IN = f"{_EVERY} WHERE database_name = 'system'"
 
 _about_built_in: dict[str, list[tuple[Any, ...]]] = {}
-"""The answers to these questions about DuckDB's own functions. To ask takes longer than most queries."""
+"""This caches the results of these queries for built-in functions, since they take longer than most user queries."""
 
 
 class GatewayBinder:
-    """A `planner.binder.Binder` over a connection to the gateway.
+    """This class implements `planner.binder.Binder` on a connection to the gateway.
 
-    connection: gives the one to ask; a session does not keep the same for its whole life. trying: gives the one for
-    queries that may not bind, which would end the transaction that it is in. is_collated: as the planner
-    asks it. definitions: the macros that there are, among others; another object when any of them has changed.
-    has_more: whether there may be functions that did not come with DuckDB. estimates: what the database has learned.
+    - `connection` returns the session's current connection, which can change over its lifetime.
+    - `trying` provides a connection for queries that may fail to bind, which would abort a transaction.
+    - `is_collated` returns whether a table has a collation.
+    - `definitions` returns an object whose identity changes whenever a macro changes.
+    - `has_more` returns whether functions other than DuckDB's built-in ones may exist.
+    - `estimates` has the database's cardinality feedback.
     """
 
     def __init__(
@@ -81,7 +88,7 @@ class GatewayBinder:
         estimates: Estimates,
     ) -> None:
         self._estimate: Estimate | None = None
-        """The last one inside `given` that running the statement may correct."""
+        """This is the last estimate made inside `given` that running the statement may correct."""
         self._estimates = estimates
         self._connection = connection
         self._trying = trying
@@ -94,19 +101,19 @@ class GatewayBinder:
         self._aliases: dict[str, str] | None = None
 
     def _ask(self) -> duck.Connection:
-        """The connection to ask, unless the statement that is planned must stop: then QueryCanceledError."""
+        """Return the connection. Raises QueryCanceledError if the statement being planned must stop."""
         interruption.check()
         return self._connection()
 
     def _try(self, sql: str) -> list[tuple[Any, ...]]:
-        """The rows of a question that DuckDB may refuse: then errors.Error."""
+        """Run a query that may fail to bind, and return its rows. Raises errors.Error."""
         interruption.check()
         with self._trying() as connection:
             return duck.rows(connection, sql, parameters_in(sql, self._parameters))
 
     @contextmanager
     def given(self, parameters: Parameters) -> Iterator[GatewayBinder]:
-        """This binder, which inside knows the values of a statement's parameters, and so their types."""
+        """Bind with the values, and thus the types, of a statement's parameters while the block runs."""
         self._parameters, self._estimate = parameters, None
         try:
             yield self
@@ -114,24 +121,24 @@ class GatewayBinder:
             self._parameters = None
 
     def noted(self, planned: Planned) -> Planned:
-        """What was planned inside `given`, with the estimate that running it may correct."""
+        """Attach to a plan made inside `given` the estimate that running it may correct."""
         if self._estimate is None:
             return planned
         return replace(planned, plan=replace(planned.plan, estimate=self._estimate))
 
     def forget_functions(self) -> None:
-        """Ask for the functions anew the next time: a macro may have come or gone."""
+        """Invalidate the cached function list, because a macro may have been created or dropped."""
         self._functions = self._aliases = None
 
     def describe(self, sql: str) -> tuple[Column, ...] | None:
-        """Names and types of a query's result; None for a query that does not bind."""
+        """Return the names and types of a query's columns, or None if it does not bind."""
         rows = _unless_wrong(lambda: self._try(f"DESCRIBE {sql}"))
         return None if rows is None else tuple(Column(str(row[0]), str(row[1])) for row in rows)
 
     def functions(self) -> Mapping[str, Function]:
-        """All functions by name. A name with several meanings keeps the one that is hardest to plan."""
+        """Return all functions by name. An overloaded name gets the properties that are hardest to plan."""
         defined = self._definitions()
-        if defined is not self._defined:  # By this session or by another one.
+        if defined is not self._defined:  # Any session may have changed them.
             self.forget_functions()
             self._defined = defined
         if self._functions is None:
@@ -140,10 +147,10 @@ class GatewayBinder:
         return self._functions
 
     def same_meaning(self, one: str, other: str) -> bool:
-        """Whether DuckDB's parser makes the same tree of both texts.
+        """Return whether DuckDB parses both texts to the same tree.
 
-        Ignored are source positions, the spelling of an interval, a date part or IS NOT NULL, the case of a type name,
-        and which alias of a function is used.
+        The comparison ignores source positions, the spelling of an interval, a date part or IS NOT NULL, the case of a
+        type name, and which alias of a function is used.
         """
         tree, anew = self._tree(one), self._tree(other)
         if tree is None or anew is None:
@@ -153,12 +160,12 @@ class GatewayBinder:
         )
 
     def counts(self, sql: str) -> tuple[int, ...] | None:
-        """The one row of a query that counts a few rows, for an estimate; None if it fails."""
+        """Return the single row of a sampling query, or None if the query fails."""
         rows = _unless_wrong(lambda: self._try(sql))
         return None if rows is None else rows[0]
 
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
-        """About how many rows a query gives; None if DuckDB cannot say. counted: as the planner's `Binder` has it."""
+        """Estimate a query's row count, or return None if DuckDB cannot. The planner's `Binder` describes `counted`."""
         rows = _unless_wrong(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))
         guess = None if rows is None else _estimate(json.loads(rows[0][1])[0])
         if guess is None or counted is None:
@@ -171,7 +178,7 @@ class GatewayBinder:
         return None if tree is None or tree["error"] else _without_places(tree)
 
     def _first_names(self) -> Mapping[str, str]:
-        """The functions that DuckDB has under another name too, and that name."""
+        """Return a map from function aliases to their canonical names."""
         if self._aliases is None:
             self._aliases = dict(self._ask_about_functions(_ALIASES))
         return self._aliases
@@ -185,7 +192,7 @@ class GatewayBinder:
 
 
 def _unless_wrong(ask: Callable[[], _T]) -> _T | None:
-    """What DuckDB answers; None if it finds a fault in the question. Raises QueryCanceledError."""
+    """Return the result of `ask`, or None if DuckDB rejects the query. Raises QueryCanceledError."""
     try:
         return ask()
     except QueryCanceledError:
@@ -195,7 +202,7 @@ def _unless_wrong(ask: Callable[[], _T]) -> _T | None:
 
 
 def _estimate(operator: dict[str, Any]) -> int | None:
-    """The estimate of an operator; a union, which has none, gives the rows of all its children."""
+    """Return an operator's estimated row count. A union has none, so its children's estimates are summed."""
     told = operator["extra_info"].get("Estimated Cardinality")
     if told is not None:
         return int(told)
@@ -234,7 +241,7 @@ def _renamed(value: Any, first_names: Mapping[str, str]) -> Any:
 
 
 def _respelled(node: dict[str, Any]) -> dict[str, Any]:
-    """A node as sqlglot spells it: a type name in capitals, `x IS NOT NULL` as `NOT x IS NULL`."""
+    """Return a node as sqlglot spells it: type names in uppercase, and `x IS NOT NULL` as `NOT x IS NULL`."""
     if node.get("class") == "TYPE" and node["type_name"].isascii():  # DuckDB folds the case of ASCII only.
         name = node["type_name"]
         if node.get("qualified_name") == {"path": [name]}:

@@ -1,7 +1,7 @@
-"""Which tables have a column with a collation of its own.
+"""This module finds the tables that have a column with an explicit collation.
 
-Arrow carries the text and not the collation, and equal texts of such a column may have different hashes: these tables
-are read where they are attached, and nothing of them moves. Rows of distributed tables get their collations back
+Arrow does not carry collations, and equal strings of such a column may have different hashes. These tables are
+therefore read from their attached shards, and never shuffled. Rows of distributed tables get their collations back
 wherever they arrive.
 """
 
@@ -20,8 +20,9 @@ _COLLATE = re.compile(r"\bCOLLATE\b", re.IGNORECASE)
 
 
 class Collations:
-    """Asks DuckDB once for each version of a table. reader: gives a connection to ask. grouped: gives the
-    tables over groups, for who may meet some.
+    """This class asks DuckDB about collations once per table version.
+
+    `reader` provides the connection. `grouped` returns the distributed tables, for callers that may encounter them.
     """
 
     def __init__(
@@ -34,7 +35,7 @@ class Collations:
         self._known: dict[tuple[str, str], tuple[int, bool]] = {}
 
     def has(self, table: Table) -> bool:
-        """Whether any column of the table has a collation."""
+        """Return whether any column of the table has a collation."""
         if (grouped := self._grouped().get(table.key)) is not None:
             return any(map(_names_one, grouped.made_by))
         known = self._known.get(table.key)

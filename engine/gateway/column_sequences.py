@@ -1,4 +1,4 @@
-"""Which columns number their rows: those whose default is the next value of a sequence, and nothing more."""
+"""This module finds the auto-increment columns, whose default is exactly the next value of a sequence."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _REMEMBERED_TABLES = 4096
 
 
 class _Drawn:
-    """The names of the sequences of each table's columns, for as long as the table is the same. Safe for threads."""
+    """This class caches the sequence names of each table's columns until the table changes. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -46,7 +46,7 @@ class _Drawn:
 
 
 def column_sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
-    """The sequence of each such column of a table, by its folded name. Raises errors.Error."""
+    """Return the sequence of each auto-increment column, by folded column name. Raises errors.Error."""
     names = gateway.shared(_Drawn).of(table)
     found = {
         column: gateway.catalog.sequence(*gateway.schema_and_name(name)) for column, name in names.items()
@@ -55,7 +55,7 @@ def column_sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
 
 
 def sparing_shared(gateway: Gateway, catalog: Catalog, dropped: Several[Table]) -> Catalog:
-    """The catalog in which tables that are about to go own no sequence from which another one draws."""
+    """Return the catalog in which the `dropped` tables no longer own any sequence that another table uses."""
     keys = {table.key for table in dropped}
     if not any(sequence.owner in keys for sequence in catalog.sequences):
         return catalog

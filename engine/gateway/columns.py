@@ -1,7 +1,6 @@
-"""What a change needs to know of a table's columns, as DuckDB has them on the shards: defaults, generated ones.
+"""This module reads the column defaults and generated columns that a write needs from DuckDB.
 
-Promises: the truth of the shards, asked for anew whenever a table has changed. The catalog's copy of the
-columns has neither defaults nor generated ones.
+The catalog's copy of the columns has neither. They are read from the shards again whenever a table has changed.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ _EQUAL_IS_SAME = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Insertable:
-    """A column that can be inserted into. default: SQL of its default, or None."""
+    """This is a column that can be inserted into. `default` is the SQL of its default, or None."""
 
     column: Column
     default: str | None
@@ -39,31 +38,31 @@ class Insertable:
 
 @dataclass(frozen=True, slots=True)
 class Described:
-    """The columns of a table: those that can be inserted into, and the expressions of the generated ones, by name."""
+    """This has the insertable columns of a table, and the expressions of its generated columns by name."""
 
     insertable: tuple[Insertable, ...]
     generated: Mapping[str, str]
     like: str = ""
-    """Of a table with states of aggregates, whose types cannot be written: the full name of one with its columns."""
+    """If a column is an aggregate state, whose type SQL cannot spell, this names a table with the same columns."""
 
 
 def equal_is_same(kind: str, *, is_collated: bool) -> bool:
-    """Whether equal values of a type are identical, unlike 0.0 and -0.0, or intervals of 30 days and of a month."""
+    """Return whether equal values of a type are identical, unlike 0.0 and -0.0, or 30 days and one month."""
     return not is_collated if kind == "VARCHAR" else bool(_EQUAL_IS_SAME.fullmatch(kind))
 
 
 def stored(gateway: Gateway, table: Table) -> Table:
-    """A table without its generated columns. Their values change with settings and macros, without a commit."""
+    """Return a table without its generated columns, whose values settings and macros can change without a commit."""
     return replace(table, columns=tuple(one.column for one in insertable_columns(gateway, table)))
 
 
 def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
-    """The columns of a table that can be inserted into, in order: generated ones are left out."""
+    """Return the columns of a table in order, except for the generated ones."""
     return list(described_columns(gateway, table).insertable)
 
 
 def described_columns(gateway: Gateway, table: Table) -> Described:
-    """All columns of a local or distributed table."""
+    """Describe all columns of a local or distributed table."""
     catalog = gateway.placed
     if (
         catalog.pending is not None
@@ -84,7 +83,7 @@ def described_columns(gateway: Gateway, table: Table) -> Described:
 
 
 class _Kept:
-    """What is known of the tables of one catalog: an INSERT asks four times, and each would take a millisecond."""
+    """This caches the descriptions for one catalog. An INSERT asks four times, at a millisecond each if uncached."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self.known: tuple[object, dict[tuple[str, str], Described]] = (None, {})
@@ -107,7 +106,7 @@ def _described(gateway: Gateway, table: Table) -> Described:
 
 
 def drawing_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:
-    """The columns beside those given whose defaults draw from a sequence, which a shard cannot."""
+    """Return the columns not in `given` whose defaults use a sequence, which a shard cannot evaluate."""
     folded = {name.lower() for name in given}
     return [
         one
@@ -121,7 +120,7 @@ def _at_gateway(default: str | None) -> str | None:
 
 
 def column_of(table: Table, name: str) -> Column:
-    """The column of this name. Raises ProgrammingError."""
+    """Return the column with this name. Raises ProgrammingError."""
     for column in table.columns:
         if column.name.lower() == name.lower():
             return column
@@ -134,9 +133,9 @@ def column_of(table: Table, name: str) -> Column:
 
 @contextmanager
 def stand_in(connection: duck.Connection, table: Table, described: Described, name: str) -> Iterator[None]:
-    """While the block runs, `temp.name` is an empty table with the columns of `table`, generated ones as such.
+    """Provide `temp.name` during the block, as an empty table with the ordinary and generated columns of `table`.
 
-    It has no constraints: DuckDB looks at them when rows change, not when it reads a statement.
+    It has no constraints, because DuckDB checks those when it writes rows, not when it binds a statement.
     """
     generated = described.generated
     columns = ", ".join(

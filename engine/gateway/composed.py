@@ -1,7 +1,7 @@
-"""SQL composed of pieces of the user's statement and of words of our own.
+"""This module composes SQL from pieces of the user's statement and generated text.
 
-Promises: an error that DuckDB finds in such a text has its position in the user's statement, or none where the fault
-lies in a word of ours; a name that only we know does not show in its message.
+The position of a DuckDB error is mapped back to the user's statement, or removed if it is in generated text. Internal
+names do not appear in the message.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from ..types import Parameters
 
 @dataclass(frozen=True, slots=True)
 class Composed:
-    """Pieces in order: each a text, and its 0-based offset in the user's statement, or None for words of ours."""
+    """This SQL consists of pieces, each with its 0-based offset in the user's statement, or None if it is generated."""
 
     pieces: tuple[tuple[str, int | None], ...]
 
     @property
     def sql(self) -> str:
-        """The whole text."""
+        """Return the complete text."""
         return "".join(text for text, _ in self.pieces)
 
     def user_position(self, position: int) -> int | None:
-        """Where in the user's statement a position of the whole text is. Both count from 1."""
+        """Map a 1-based position in the complete text to the user's statement, or to None in generated text."""
         start = 0
         for text, offset in self.pieces:
             if position <= start + len(text):
@@ -41,7 +41,7 @@ class Composed:
 def execute(
     connection: duck.Connection, composed: Composed, parameters: Parameters = None
 ) -> duck.Connection:
-    """Run it on `connection` with those of the statement's parameters that it uses. Raises errors.Error."""
+    """Run composed SQL with only those of the statement's parameters that it uses. Raises errors.Error."""
     with _positions(composed.user_position):
         return duck.execute(connection, composed.sql, parameters_in(composed.sql, parameters))
 
@@ -49,50 +49,50 @@ def execute(
 def execute_whole(
     connection: duck.Connection, composed: Composed, parameters: Parameters = None
 ) -> duck.Connection:
-    """Run all of a statement, with all of its parameters, numbered or not. Raises errors.Error."""
+    """Run a complete statement with all its parameters, numbered or not. Raises errors.Error."""
     with _positions(composed.user_position):
         return duck.execute(connection, composed.sql, parameters)
 
 
 def check(connection: duck.Connection, composed: Composed, parameters: Parameters = None) -> None:
-    """Have DuckDB say what is wrong with it, if anything is, without running it. Raises errors.Error.
+    """Validate composed SQL with EXPLAIN, without running it. Raises errors.Error.
 
-    As JSON: DuckDB takes ten times as long to draw a plan of 128 shards as to make it.
+    The format is JSON because DuckDB takes ten times as long to render a plan of 128 shards as to make it.
     """
     execute(connection, Composed((("EXPLAIN (FORMAT json) ", None), *composed.pieces)), parameters)
 
 
 @contextmanager
 def in_statement(composed: Composed) -> Iterator[None]:
-    """Errors inside have positions in the whole text of `composed`, and get those of the user's statement."""
+    """Map the positions of errors in the block from the text of `composed` to the user's statement."""
     with _positions(composed.user_position):
         yield
 
 
 @contextmanager
 def part_of_statement(offset: int) -> Iterator[None]:
-    """Errors inside have positions in a part of the statement that starts at this 0-based offset."""
+    """Shift the positions of errors in the block, which runs the part of a statement at this 0-based offset."""
     with _positions(lambda position: position + offset):
         yield
 
 
 @contextmanager
 def numbered_from(sql: str) -> Iterator[None]:
-    """Errors inside have positions in `sql` with its parameters numbered."""
+    """Map the positions of errors in the block from the text with numbered parameters back to `sql`."""
     with _positions(lambda position: position_before_numbering(sql, position)):
         yield
 
 
 @contextmanager
 def at_position(position: int | None) -> Iterator[None]:
-    """Errors inside have positions in a text of ours: the user's are here, or nowhere."""
+    """Replace the positions of errors in the block, which runs generated SQL. None removes them."""
     with _positions(lambda _: position):
         yield
 
 
 @contextmanager
 def shown_as(internal: str, name: str) -> Iterator[None]:
-    """Errors inside may name a table that only we know; the user knows it as `name`."""
+    """Replace an internal table name with the user's `name` in the messages of errors in the block."""
     try:
         yield
     except Error as error:

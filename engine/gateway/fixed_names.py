@@ -1,10 +1,11 @@
-"""Views and macros go on meaning what they meant when they were made, whatever temporary things a session has.
+"""This module keeps a session's temporary objects from changing the meaning of views and macros.
 
-DuckDB looks for the names in them whenever they are used, and finds the session's temporary relations, macros and
-types first. Full names help, but a view forgets that of its own database, where a macro keeps it. So a macro of ours
-has the query of each view, with full names, and the view reads all that the macro gives. Its one argument is the query
-as it was written, for those who ask for the view's text.
-Leaves to others: keeping definitions; names of functions that DuckDB has itself.
+DuckDB resolves their names on every use, and finds the session's temporary relations, macros and types first. Fully
+qualified names prevent that, but a view drops the name of its own database, whereas a macro keeps it. Each view's fully
+qualified query is therefore stored in an internal table macro, from which the view selects. The macro's only argument
+is the original query, for showing the view's definition.
+
+Storing definitions and qualifying DuckDB's built-in functions are out of scope.
 """
 
 from __future__ import annotations
@@ -23,20 +24,22 @@ from .home import HOME
 from .mentions import Mention, mentions
 
 SCHEMA = "duckraft_views"
-"""Where the macros are that have the queries of views."""
+"""This schema contains the macros with the queries of views."""
 _WRITTEN = quote_identifier("duckraft's query as it was written")
-"""Their argument. DuckDB refuses a macro that reads a column with the name of one, whether it is mentioned or not."""
+"""This is the macros' parameter. DuckDB rejects a macro that reads a column of the same name, even implicitly."""
 
 
 _WITH_SCHEMA, _ALONE = "mEmOrY", "MeMoRy"
-"""HOME as nobody writes it, where the name of a schema is added, too, and where that was written. DuckDB keeps the
-spelling where it calls a column by its expression, and so tells what was added."""
+"""These unusual spellings of HOME mark an added database and schema, and an added database alone.
+
+DuckDB preserves the spelling when it names a column after its expression, which shows what was added.
+"""
 _ADDED = re.compile(rf'{_WITH_SCHEMA}\.(?:\w+|"(?:[^"]|"")*")\.|{_ALONE}\.')
 
 
 @dataclass(frozen=True, slots=True)
 class KnownNames:
-    """What the database has, by folded schemas and names."""
+    """These are the objects of the database, as pairs of folded schema and name."""
 
     relations: frozenset[tuple[str, str]]
     functions: frozenset[tuple[str, str]]
@@ -44,7 +47,7 @@ class KnownNames:
 
     @classmethod
     def of(cls, catalog: Catalog) -> KnownNames:
-        """Those of a catalog."""
+        """Collect the names in a catalog."""
         defined = [known.key for known in catalog.definitions]
         return cls(
             frozenset(catalog.tables).union(
@@ -55,9 +58,9 @@ class KnownNames:
         )
 
     def qualifier(self, mention: Mention, schema: str) -> str:
-        """What must stand before a mention so that it can mean nothing temporary; nothing if it is not of ours.
+        """Return the prefix that keeps a reference from resolving to a temporary object, or "" if none applies.
 
-        schema: where names are looked for first, before `main`.
+        `schema` is searched first, and then `main`.
         """
         known = {"relation": self.relations, "function": self.functions, "type": self.types}[mention.kind]
         name = mention.name[-1].lower()
@@ -70,14 +73,14 @@ class KnownNames:
         return f"{HOME}.main." if ("main", name) in known else ""
 
     def marked(self, mention: Mention, schema: str) -> str:
-        """As `qualifier`, in a spelling that tells it from what users write."""
+        """Return the `qualifier` in a spelling that distinguishes it from what users write."""
         spelling = _WITH_SCHEMA if len(mention.name) == 1 else _ALONE
         return self.qualifier(mention, schema).replace(HOME, spelling, 1)
 
 
 @dataclass(frozen=True, slots=True)
 class Mentioning:
-    """A definition, and what each of its bodies mentions. places: of the bodies, in its text."""
+    """This is a definition with the references in each of its bodies. `places` locates the bodies in its text."""
 
     definition: Definition
     places: tuple[Body, ...]
@@ -85,11 +88,11 @@ class Mentioning:
 
     @property
     def schema(self) -> str:
-        """Where DuckDB looks for names in it first: for those in views, where the view is."""
+        """Return the schema in which DuckDB first resolves the names: a view's own schema, and otherwise `main`."""
         return self.definition.schema.lower() if self.definition.kind == "VIEW" else "main"
 
     def relations(self) -> frozenset[str]:
-        """The folded names by which it means relations that may be temporary."""
+        """Return the folded names of the referenced relations that a temporary object could shadow."""
         return frozenset(
             folded(mention.name[-1])
             for body in self.mentions
@@ -99,7 +102,7 @@ class Mentioning:
 
 
 def mentioning(connection: duck.Connection, definitions: Iterable[Definition]) -> list[Mentioning]:
-    """Views, macros and others with what they mention. connection: for one question."""
+    """Find the references of views, macros and other definitions, with one query on `connection`."""
     found = [(known, bodies(known.kind, known.sql)) for known in definitions]
     queries = [_before(body) + known.sql[body.start : body.end] for known, places in found for body in places]
     told = iter(mentions(connection, queries))
@@ -107,9 +110,9 @@ def mentioning(connection: duck.Connection, definitions: Iterable[Definition]) -
 
 
 def fixed(connection: duck.Connection, names: KnownNames, known: Mentioning) -> list[str]:
-    """The statements that make a view or macro with names that mean the same in every session.
+    """Return the statements that create a view or macro whose names mean the same in every session.
 
-    connection: for questions; nothing is made. Raises errors.Error for what cannot be made.
+    `connection` is used only for binding. Raises errors.Error if the definition is invalid.
     """
     definition = known.definition
     sql, text, is_named = definition.sql, "", True
@@ -125,7 +128,7 @@ def fixed(connection: duck.Connection, names: KnownNames, known: Mentioning) -> 
         described = duck.rows(connection, f"DESCRIBE SELECT * FROM ({marked}\n)")
         columns = ", ".join(quote_identifier(_ADDED.sub("", str(name))) for name, *_ in described)
         query = f"SELECT * FROM ({query}\n) AS duckraft({columns})"
-    # Two names make one that no other two make, and that says nothing to who looks for the query behind it.
+    # Escaping makes the combined name unique, and keeps it from confusing the search for the query after it.
     name = "/".join(quote(part.lower(), safe="") for part in (definition.schema, definition.name))
     macro = f"{HOME}.{SCHEMA}.{quote_identifier(name)}"
     return [
@@ -135,7 +138,7 @@ def fixed(connection: duck.Connection, names: KnownNames, known: Mentioning) -> 
 
 
 def query_of_view(catalog: Catalog, view: Definition) -> str:
-    """The query of a view, with the full names of the tables and views that it reads."""
+    """Return the query of a view, with the tables and views that it reads qualified."""
 
     def schema_of(name: str) -> str:
         views = {one.key for one in catalog.definitions if one.kind == "VIEW"}
@@ -150,8 +153,10 @@ def query_of_view(catalog: Catalog, view: Definition) -> str:
 def _with_full_names(
     sql: str, body: Body, schema: str, qualifier: Callable[[Mention, str], str], found: Iterable[Mention]
 ) -> tuple[str, bool]:
-    """What stands in a body, with full names of this database's relations, macros and types; and whether DuckDB gives
-    its columns the same names as before: an expression without a name is called by its text."""
+    """Return a body with this database's relations, macros and types fully qualified.
+
+    Also return whether its column names are unchanged, since DuckDB names an unaliased expression after its text.
+    """
     before = _before(body)
     written = (before + sql[body.start : body.end]).encode()
     pieces: list[bytes] = []
@@ -168,12 +173,12 @@ def _with_full_names(
 
 
 def _before(body: Body) -> str:
-    """What makes a query of a body."""
+    """Return the prefix that turns a body into a query."""
     return "" if body.is_query else "SELECT "
 
 
 def _may_be_temporary(mention: Mention) -> bool:
-    """Whether a session may have something temporary of the same name, which DuckDB would find first."""
+    """Return whether a session's temporary object of the same name could shadow a reference."""
     return len(mention.name) == 1 or (len(mention.name) == 2 and _is_main(mention.name[0]))
 
 

@@ -1,9 +1,9 @@
-"""The gateway: one DuckDB instance with the shards attached, and all that the sessions of a database share.
+"""The gateway is one DuckDB instance with the shards attached, plus the state that a database's sessions share.
 
-Promises: two changes of definitions never run at the same time (`write_lock`). The connection `instance` belongs to
-whoever holds that lock.
-Leaves to others: the catalog in force (`catalog/catalogs.py`), the files of the shards (`shard_files.py`), how tables
-show (`views.py`), opening what exists (`startup.py`), statements.
+`write_lock` serializes schema changes, and the connection `instance` belongs to the holder of that lock.
+
+`catalog/catalogs.py` manages the current catalog, `shard_files.py` the shard files, and `views.py` the views of tables.
+`startup.py` opens an existing database. Statements run in higher layers.
 """
 
 from __future__ import annotations
@@ -72,7 +72,7 @@ DEFAULT_SHARDS = 4
 
 
 class Gateway:
-    """The state that all sessions of a database share."""
+    """A `Gateway` holds the state that all sessions of a database share."""
 
     def __init__(
         self,
@@ -87,21 +87,21 @@ class Gateway:
         self.sessions = Sessions()
         self.admission = Scheduler()
         self.server: ServerControl | None = None
-        """The server that serves the database, if one does."""
+        """This is the server of the database, if it has one."""
         self.databases: Databases | None = None
-        """All of that server."""
+        """These are all databases of that server."""
         self.name = MAIN
-        """What the database is called among them."""
+        """This is the database's name on its server."""
         self.cluster: Cluster | None = None
-        """The cluster of which this database is a replica, if it is one."""
+        """This is the cluster of which the database is a replica, if any."""
         self.groups: Groups | None = None
-        """Where shards are that this process does not have."""
+        """These replication groups store the shards that are outside this process."""
         memory = MemoryBudget(self.sessions.statements)
         self.transactions = Transactions(self.versions.changing, self.sessions.statement_of, memory)
         self.monitor = Monitor(None if directory is None else directory.path, self.node_of)
         self.write_lock = WriteLock(self.versions)
         self.system_lock = threading.Lock()
-        """Held while the system tables are filled."""
+        """This lock is held while the system tables are filled."""
         self.statistics = ShardStatistics(self)
         self.catalogs = Catalogs(store, catalog)
         self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
@@ -110,60 +110,60 @@ class Gateway:
         self.sequences = SequenceBlocks(self)
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
         self.open_alerts_session: Callable[[str], AskingSession] | None = None
-        """Opens a session for a role in which conditions of alerts are looked at; set by whoever has sessions."""
+        """This opens a role's session for evaluating alert conditions. A higher layer sets it."""
         self.moot_alerts: Callable[[], Collection[str]] = tuple
-        """The built-in alert rules that cannot fire now; set by whoever has sessions."""
+        """This returns the built-in alert rules that cannot fire now. A higher layer sets it."""
         self.open_session: Callable[[Client], PrimarySession] | None = None
-        """Opens one more session on this database; set by whoever has sessions."""
+        """This opens another session on this database. A higher layer sets it."""
         self.open_backups: Callable[[], Backups] | None = None
-        """Gives what works with the archive; set by whoever has sessions."""
+        """This returns the backup service. A higher layer sets it."""
         self.open_subscriptions: Callable[[], SubscriptionControl] | None = None
-        """Gives what runs them; set by whoever has sessions."""
+        """This returns the service that runs subscriptions. A higher layer sets it."""
         self.certificates: dict[str, tuple[Certificate, ...]] = {}
-        """Those that are in use with `clients`, and with other `nodes`; set by whoever has read them."""
+        """These certificates are in use for `clients` and for other `nodes`. The code that loads them sets this."""
         self.close_tasks: Callable[[], None] = lambda: None
-        """Ends the threads that move rows; set by whoever has some."""
+        """This stops the resharding threads. Their owner sets it."""
         self.job_statuses: dict[tuple[str, str], JobStatus] = {}
-        """By table, while this is the primary; set by whoever runs the jobs."""
+        """The job runner records the status for each table here, while this node is the primary."""
         self.standby: StandbyControl | None = None
-        """Who follows the source, if the database was a standby when it was opened."""
+        """This service follows the source database, if this one was a standby when it was opened."""
         self.merged_logs: MergedLogs | None = None
-        """Those of an embedded database, while it has an archive."""
+        """An embedded database has merged logs while it has an archive."""
         self.close_archiver: Callable[[], None] = lambda: None
-        """Ends the threads that archive; set by whoever has some."""
+        """This stops the archiver threads. Their owner sets it."""
         self._alerts: AlertWatch | None = None
         self._alerts_lock = threading.Lock()
         self.has_foreign_functions = False
-        """Whether an extension or a database of the user's was brought in: it may have functions."""
+        """This is true once a user has loaded an extension or attached a database, which may add functions."""
         self.names_epoch = object()
-        """Another one whenever attached databases, or what is temporary, may have other names in them."""
+        """This token is replaced whenever the names of attached or temporary objects may have changed."""
         self._shared: dict[Callable[[Gateway], object], object] = {}
         self.own_settings: dict[str, str] = {}
-        """The values of duckraft's settings that are global, where they are not the defaults."""
+        """These are duckraft's global settings that differ from their defaults."""
         self._shown_archive = ArchiveSettings()
         self.settings_version = 0
-        """How often a session has changed a setting of DuckDB's."""
+        """This counts how often any session has changed a DuckDB setting."""
         self.settings_changes = Changes()
-        """The same for who must know of a change while it is made."""
+        """This also counts setting changes, and detects one that is in progress."""
         self.result_cache: ResultCache | None = None
-        """Once it was given a size."""
+        """The cache exists once its size has been set."""
         self.global_settings: dict[str, str] = {}
-        """The DuckDB settings that were set for the whole instance, in that order. A restart sets them again."""
+        """These DuckDB settings were set globally, in this order. A restart applies them again."""
         self.restart_hooks: list[Callable[[], None]] = []
-        """A restart calls these to create again what other modules keep in DuckDB."""
+        """A restart calls these hooks to recreate the objects that other modules keep in DuckDB."""
         self.scratch = Scratch.open(directory)
         self._use(instance)
         error_monitor.listen(self)
 
     @property
     def instance(self) -> duck.Connection:
-        """The connection that stands for the DuckDB instance. Raises errors.Error while that is down."""
+        """Return the root connection of the DuckDB instance. Raises errors.Error while the instance is down."""
         self.transactions.supervisor.check()
         return self.instance_in_any_state
 
     def _use(self, instance: duck.Connection) -> None:
         self.instance_in_any_state = instance
-        """For the restart and for closing. All others use `instance`."""
+        """This is only for restarting and closing. All other code uses `instance`."""
         self.transactions.memory.attach(instance, duck.options_of(instance)[1])
         self.expression_indexes = ExpressionIndexes(instance, lambda: self.catalog.version, self.write_lock)
         self.transactions.indexes_written = self.expression_indexes.written
@@ -185,15 +185,15 @@ class Gateway:
         self.versions.all_changed()
 
     def check_instance(self, error: Error) -> None:
-        """Have the instance restarted if this error, wherever it came from, has invalidated it or a shard."""
+        """Request a restart if an error from any source has invalidated the instance or a shard."""
         supervisor = self.transactions.supervisor
-        # A file that is invalidated fails every query of DuckDB's catalog. In memory, a restart would not be a cure.
+        # An invalidated file fails every query of DuckDB's catalog. A restart cannot repair an in-memory shard.
         query = "SELECT 1" if self.directory is None else "SELECT count(*) FROM system.main.duckdb_schemas()"
         if not supervisor.is_down and not duck.is_valid(self.instance_in_any_state, query):
             supervisor.report(error)
 
     def _inform_transactions(self) -> None:
-        """Their layer cannot ask the catalog itself."""
+        """Give the transaction layer callbacks for the state that it cannot access itself, such as the catalog."""
         self.transactions.catalog = lambda: self.catalogs.in_force
         self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout
@@ -212,7 +212,7 @@ class Gateway:
         threads: int | None,
         memory_limit: str | None,
     ) -> Gateway:
-        """Open the database of a node, whose shards share a log; they are not attached yet. Raises errors.Error."""
+        """Open a cluster node's database on its Raft log, without attaching the shards. Raises errors.Error."""
         instance = open_instance(threads, memory_limit)
         try:
             gateway = cls(directory, store, store.load(), instance)
@@ -224,22 +224,22 @@ class Gateway:
 
     @property
     def makes_changes(self) -> bool:
-        """Whether changes begin here, rather than come from a primary or from the source of a standby."""
+        """Return whether writes originate here, rather than being replayed from a primary or a standby's source."""
         return self.catalog.standby is None and (self.cluster is None or self.cluster.is_primary)
 
     @property
     def catalog(self) -> Catalog:
-        """The catalog in force."""
+        """Return the current catalog."""
         return self.catalogs.in_force
 
     @property
     def placed(self) -> Catalog:
-        """The catalog in force, with the distributed tables among its `tables`. It must never be published."""
+        """Return the current catalog with the distributed tables among its `tables`. It must never be published."""
         catalog, (source, placed) = self.catalog, self._placed
         if not catalog.grouped:
             return catalog
         if source is not catalog:
-            from ..catalog.grouped import placed_tables  # Late: few databases have groups.
+            from ..catalog.grouped import placed_tables  # Imported lazily: few databases have groups.
 
             is_same = (
                 source is not None and source.tables is catalog.tables and source.grouped is catalog.grouped
@@ -249,47 +249,47 @@ class Gateway:
         return placed
 
     def node_of(self, number: int) -> str:
-        """The node that reads a shard of the database for this one's clients."""
+        """Return the node that reads a database shard for this node's clients."""
         return self.catalog.shard(number).node if self.cluster is None else self.cluster.node
 
     def find_table(self, name: tuple[str, ...]) -> Table | None:
-        """The local table that a name of one to three parts means: for access to its shards."""
+        """Resolve a name of one to three parts to a local table, for access to its shards."""
         return None if self.is_elsewhere(name) else self.catalog.table(*self.schema_and_name(name))
 
     def find_placed(self, name: tuple[str, ...]) -> Table | None:
-        """The local or distributed table that a name means: for access to its rows through a participant."""
+        """Resolve a name to a local or distributed table, for access to its rows through a participant."""
         return None if self.is_elsewhere(name) else self.placed.table(*self.schema_and_name(name))
 
     def find_listed(self, name: tuple[str, ...]) -> Table | None:
-        """The local or distributed table that a name means: for its existence, columns and keys."""
+        """Resolve a name to a local or distributed table, to check its existence, columns or keys."""
         return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
     def find_grouped(self, name: tuple[str, ...]) -> GroupedTable | None:
-        """The table over groups that a name means."""
+        """Resolve a name to a distributed table, or return None."""
         if not self.catalog.grouped or self.is_elsewhere(name):
             return None
         schema, last = self.schema_and_name(name)
         return self.catalog.grouped.get((schema.lower(), last.lower()))
 
     def schema_and_name(self, name: tuple[str, ...]) -> tuple[str, str]:
-        """The schema and the name in a name that is not elsewhere."""
+        """Split the name of an object in this database into its schema and its unqualified name."""
         *qualifiers, last = name
         if qualifiers and qualifiers[0].lower() == HOME:
             del qualifiers[0]
         return (qualifiers[-1] if qualifiers else "main", last)
 
     def is_elsewhere(self, name: tuple[str, ...]) -> bool:
-        """Whether a name is qualified by another database than this one: an attached one, or `temp`."""
+        """Return whether a name is qualified by another database: an attached one, or `temp`."""
         *qualifiers, _ = name
         if not qualifiers or qualifiers[0].lower() == HOME:
             return False
         first = qualifiers[0].lower()
-        if len(qualifiers) > 1 or first == "main":  # No database can be called so.
+        if len(qualifiers) > 1 or first == "main":  # No database can be named "main".
             return len(qualifiers) > 1
         return (first == "temp" or first in self._attached()) and not self.has_schema(first)
 
     def has_schema(self, schema: str) -> bool:
-        """Whether this database has a schema of this name."""
+        """Return whether this database has a schema of this name."""
         if schema == "main":
             return True
         with self.asking(about_rows=False) as connection:
@@ -303,27 +303,28 @@ class Gateway:
 
     @property
     def has_macros(self) -> bool:
-        """Whether the user has made macros that all sessions know."""
+        """Return whether the catalog has any user-defined scalar macro."""
         return any(known.kind == "MACRO" for known in self.catalog.definitions)
 
     def has_macro(self, name: str) -> bool:
-        """Whether the user has made a macro of this name, which is given in small letters."""
+        """Return whether the catalog has a user-defined macro with this lowercase name."""
         return any(
             known.kind.startswith("MACRO") and known.name.lower() == name
             for known in self.catalog.definitions
         )
 
     def calls_macro(self, sql: str) -> bool:
-        """Whether a statement may call a macro of the user's: it can read tables, and a shard has only its own rows."""
+        """Return whether SQL may call a user's scalar macro, which can read tables that no one shard has in full."""
         macros = {known.name.lower() for known in self.catalog.definitions if known.kind == "MACRO"}
         return bool(macros) and not macros.isdisjoint(identifiers(sql))
 
     @property
     def alerts(self) -> AlertWatch:
-        """Who looks at the rules of alerts, once it was told to start."""
+        """Return the service that evaluates the alert rules once it is started."""
         with self._alerts_lock:
             if self._alerts is None:
-                from ..monitoring.alerts.builtin import of_standby  # Late: most programs never ask.
+                # Imported lazily: most programs use no alerts.
+                from ..monitoring.alerts.builtin import of_standby
                 from ..monitoring.alerts.watch import AlertWatch
 
                 self._alerts = AlertWatch(
@@ -336,20 +337,20 @@ class Gateway:
 
     @property
     def backups(self) -> Backups:
-        """What works with the archive."""
+        """Return the backup service, which manages the archive."""
         if self.open_backups is None:
             raise InternalError("archive requested from a database without sessions")
         return self.open_backups()
 
     @property
     def subscriptions(self) -> SubscriptionControl:
-        """What mirrors PostgreSQL's publications."""
+        """Return the service that mirrors PostgreSQL publications."""
         if self.open_subscriptions is None:
             raise InternalError("subscriptions requested from a database without sessions")
         return self.open_subscriptions()
 
     def close_alerts(self) -> None:
-        """Look at no rules any more, also if somebody still asks for them."""
+        """Stop evaluating alert rules, even if `alerts` is accessed later."""
         with self._alerts_lock:
             self.open_alerts_session = None
         if self._alerts is not None:
@@ -357,48 +358,50 @@ class Gateway:
 
     @property
     def coordination(self) -> Store:
-        """The coordination store: that of the cluster, or one in this process."""
+        """Return the cluster's coordination store, or an in-process one without a cluster."""
         return self._own_coordination if self.cluster is None else self.cluster.store
 
     @cached_property
     def _own_coordination(self) -> Store:
         from ..consensus.coordination.local_store import LocalStore
 
-        # Its revisions are the tokens of locks, which grow on when the next process has the database.
+        # Revisions serve as lock tokens, which must keep increasing when another process opens the database.
         return LocalStore(revision=int(time.time() * 1000))
 
     @cached_property
     def access(self) -> AccessControl:
-        """Who may log in, and who may do what."""
+        """Return the service for authentication and authorization."""
         from .services.access_control import (
             AccessControl,
-        )  # Late: only servers and databases with users need it.
+        )  # Imported lazily: only servers and databases with users need it.
 
         return AccessControl(self)
 
     @cached_property
     def permissions(self) -> Permissions:
-        """What was found to be permitted."""
+        """Return the cache of successful privilege checks."""
         from ..access.permission_cache import Permissions
 
         return Permissions()
 
     def shared(self, make: Callable[[Gateway], T]) -> T:
-        """What `make` gives for this database, made when it is first asked for: what modules above this one keep for
-        all sessions."""
+        """Return this database's single result of `make`, created on first use.
+
+        Higher layers use this for state that all sessions share.
+        """
         found = self._shared.get(make)
         if found is None:
             found = self._shared.setdefault(make, make(self))
         return cast("T", found)
 
     def keep_setting(self, name: str, value: str) -> None:
-        """Let every session see that one of duckraft's global settings has this value."""
+        """Publish the value of one of duckraft's global settings to all sessions."""
         with self.system_lock, self.asking(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
             user_catalog.show_settings(connection, self.own_settings)
 
     def show_archive_settings(self) -> None:
-        """The same for those that the catalog in force has, however it has come to this node."""
+        """Publish the current catalog's archive settings to all sessions, however that catalog reached this node."""
         if self.catalog.archive == self._shown_archive:
             return
         with self.system_lock, self.asking(about_rows=False) as connection:
@@ -408,14 +411,15 @@ class Gateway:
             self._shown_archive = settings
 
     def asking(self, *, about_rows: bool = True) -> closing[duck.Connection]:
-        """A connection for questions about what is there, for any thread at any time.
+        """Return a new connection for internal queries. Any thread may call this at any time.
 
-        about_rows: whether it shows all rows that are committed; definitions it does in any case.
+        It always sees the current schema. With `about_rows`, the memtables are flushed so that it sees all committed
+        rows.
         """
         if about_rows:
             with suppress(
                 Error
-            ):  # A shard that has no room for its last rows can be asked about all the rest.
+            ):  # A shard that has no space to flush its latest rows can still be queried for the rest.
                 self.transactions.show()
         return closing(duck.cursor(self.instance))
 
@@ -426,7 +430,7 @@ class Gateway:
 
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
-        """What changes shards outside of any session."""
+        """Yield a transaction manager for writing to shards outside any session."""
         from .connections import SessionConnections
 
         connections = SessionConnections(self.instance, self.transactions)
@@ -436,7 +440,7 @@ class Gateway:
             connections.close()
 
     def close(self) -> None:
-        """Write everything to the shard files and give the directory up. What cannot be written is in the WAL."""
+        """Checkpoint all shards and release the directory. Whatever cannot be written remains in the WAL."""
         supervisor = self.transactions.supervisor
         supervisor.close()
         self.sequences.give_back()
@@ -466,7 +470,7 @@ class Gateway:
         self.instance_in_any_state.close()
 
     def _attached(self) -> set[str]:
-        """The names of DuckDB's databases, folded."""
+        """Return the lowercase names of DuckDB's databases."""
         with self.asking(about_rows=False) as connection:
             return {
                 name.lower()

@@ -1,4 +1,3 @@
-"""Where the gateway has its views and definitions."""
+"""This module names the DuckDB database that contains the gateway's views and definitions."""
 
 HOME = "memory"
-"""The name of DuckDB's database in which they are."""

@@ -1,6 +1,6 @@
-"""The DuckDB instance of a gateway, with the schemas and macros that every gateway has in it.
+"""This module opens a gateway's DuckDB instance, with the schemas and macros that every gateway has.
 
-Promises: it needs little of the engine, so that a program can have it opened in a thread while it loads the rest.
+It imports little of the engine, so a program can open the instance in a thread while it loads the rest.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from . import user_catalog
 log = logger("duckraft.recovery")
 
 _RESTRICTIONS = ("allow", "autoinstall_known", "autoload", "disabled_filesystems", "enable_external_access")
-"""How the names of the settings begin without which an instance must not serve."""
+"""Settings with these prefixes are security restrictions, without which an instance must not serve."""
 
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
-    """A new one. The arguments are those of `duck.open_instance`. Raises errors.Error."""
+    """Open and initialize an instance. The arguments are those of `duck.open_instance`. Raises errors.Error."""
     return furnished(duck.open_instance(threads, memory_limit))
 
 
@@ -46,7 +46,7 @@ def _set(instance: duck.Connection, name: str, value: str) -> Error | None:
 
 
 def furnished(instance: duck.Connection) -> duck.Connection:
-    """What `duck.open_instance` has opened, made a gateway's. Raises errors.Error, and has closed it then."""
+    """Create the gateway's schemas and macros in a new instance. On failure, close it and raise errors.Error."""
     try:
         duck.execute(instance, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
         user_catalog.make(instance)

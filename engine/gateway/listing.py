@@ -1,11 +1,11 @@
-"""Statements about one table that would tell of the gateway's view of it, or of nothing, instead of the table.
+"""This module rewrites statements that inspect one table, so that they show the table instead of its gateway view.
 
-DESCRIBE t, SHOW t, also in a subquery                   the table as one of its shards has it, with its keys
-PRAGMA table_info('t'), FROM pragma_table_info('t')      the same
-PRAGMA storage_info('t'), FROM pragma_storage_info('t')  what all its shards store
-the same by the function duckdb_table_sample             the samples that they keep
+- `DESCRIBE t` and `SHOW t`, also in a subquery, show the table as one of its shards has it, with its keys.
+- `PRAGMA table_info('t')` and `pragma_table_info('t')` do the same.
+- `PRAGMA storage_info('t')` and `pragma_storage_info('t')` show the storage of all its shards.
+- `duckdb_table_sample('t')` shows the samples of all its shards.
 
-Leaves to others: lists of tables, which `user_catalog.py` has right wherever they are read.
+`user_catalog.py` handles lists of tables, wherever they are read.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ _STORAGE = {
 
 
 Fetch = Callable[[Table, str], str]
-"""Gives the rows of a call, such as `pragma_storage_info('t')`, in all groups of a distributed table."""
+"""This fetches the rows of a call such as `pragma_storage_info('t')` from all groups of a distributed table."""
 
 
 def listing_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: call) -> str | None:
-    """The statement for the gateway in the place of one that would show its view; None for every other statement."""
+    """Rewrite a statement that would describe a table's gateway view. Return None for any other statement."""
     if not _may_list(sql):
         return None
     lexemes = significant(sql)
@@ -63,7 +63,7 @@ def listing_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: call)
 
 @by_text
 def _may_list(sql: str) -> bool:
-    """Whether a text has one of the words, other than the DESC of an order."""
+    """Return whether the SQL has a keyword or function that inspects a table. The DESC of ORDER BY does not count."""
     if _MENTIONED.search(sql) is None:
         return False
     lexemes = significant(sql)
@@ -78,13 +78,13 @@ def _begins_description(lexemes: list[Lexeme], index: int) -> bool:
 
 
 def _schema_or_database(gateway: Gateway, name: Lexeme) -> str:
-    """A schema of this database, or else what DuckDB takes the name for."""
+    """Qualify a name if it is a schema of this database, and otherwise leave it for DuckDB to resolve."""
     quoted = quote_identifier(name.identifier)
     return f"{HOME}.{quoted}" if gateway.has_schema(name.identifier) else quoted
 
 
 def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int, int, str] | None:
-    """The span of `DESCRIBE name`, a statement or a subquery, and the same about its shard."""
+    """Return the span of a `DESCRIBE name` statement or subquery at `index`, and its replacement, or None."""
     if not _begins_description(lexemes, index):
         return None
     start = index + 2 if index + 1 < len(lexemes) and lexemes[index + 1].upper == "TABLE" else index + 1
@@ -105,7 +105,7 @@ def _described(gateway: Gateway, lexemes: list[Lexeme], index: int) -> tuple[int
 
 
 def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int, fetch: Fetch) -> tuple[int, int, str] | None:
-    """The span of `pragma_table_info('name')` or the like, and what is asked of the shards instead."""
+    """Return the span of a call such as `pragma_table_info('name')` at `index`, and its replacement, or None."""
     word = lexemes[index].upper
     if word not in _OF_A_TABLE and word not in _STORAGE:
         return None
@@ -118,14 +118,14 @@ def _asked(gateway: Gateway, lexemes: list[Lexeme], index: int, fetch: Fetch) ->
     if text is None:
         return None
     is_whole = index > 0 and lexemes[index - 1].upper in ("PRAGMA", "CALL")
-    # A query takes the place of the statement, not of a function in it.
+    # A query must replace the whole PRAGMA or CALL, not just its function.
     if is_whole and text.startswith("("):
         return lexemes[index - 1].start, lexemes[index + 3].end, f"FROM {text}"
     return lexemes[index].start, lexemes[index + 3].end, text
 
 
 def _about(gateway: Gateway, name: tuple[str, ...], word: str, fetch: Fetch) -> str | None:
-    """What is asked instead: another call or, in parentheses, a query. None for a name that is no table of ours."""
+    """Return the call or parenthesized query that replaces a function, or None if `name` is not a duckraft table."""
     table = gateway.find_placed(name)
     if table is None:
         return None
@@ -148,7 +148,7 @@ def _about(gateway: Gateway, name: tuple[str, ...], word: str, fetch: Fetch) -> 
 
 
 def _marks(gateway: Gateway, name: tuple[str, ...]) -> str:
-    """SQL for DESCRIBE's column `key` with the keys that duckraft keeps; empty if the table has none."""
+    """Return SQL for DESCRIBE's `key` column that adds the keys enforced by duckraft, or "" if there are none."""
     primary, unique = (_kept_columns(gateway, name, kind) for kind in (KeyKind.PRIMARY, KeyKind.UNIQUE))
     if not primary and not unique:
         return ""

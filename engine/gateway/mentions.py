@@ -1,7 +1,6 @@
-"""What a query mentions by name, told by DuckDB's own parser: relations, functions and types, and where they stand.
+"""This module uses DuckDB's parser to find the relations, functions and types that a query names, with positions.
 
-Promises: names of common table expressions are left out, for they mean nothing outside of the query. Nothing is bound.
-Leaves to others: what the names mean.
+Names of common table expressions are omitted, since they mean nothing outside the query. Nothing is bound or resolved.
 """
 
 from __future__ import annotations
@@ -17,15 +16,16 @@ from ..storage import duck
 
 _SERIALIZE = "SELECT system.main.json_serialize_sql(query) FROM (SELECT unnest(?::VARCHAR[]) AS query)"
 _NOWHERE = 2**64 - 1
-"""DuckDB's place of what it has added to a tree itself."""
+"""DuckDB gives this position to nodes that it has generated itself."""
 _KINDS = {"BASE_TABLE": "relation", "FUNCTION": "function", "TYPE": "type"}
 
 
 @dataclass(frozen=True, slots=True)
 class Mention:
-    """kind: `relation`, `function` or `type`. name: its parts as they are written. place: in the bytes of the text.
+    """A `Mention` is a reference whose `kind` is `relation`, `function` or `type`.
 
-    is_shown: whether it is in a SELECT's list, where DuckDB may take it into the name of a column.
+    `name` has its parts as written, and `place` is its byte offset in the text. `is_shown` means that it is in a select
+    list, where DuckDB may include it in a column name.
     """
 
     kind: str
@@ -35,7 +35,7 @@ class Mention:
 
 
 def mentions(connection: duck.Connection, queries: Sequence[str]) -> list[list[Mention]]:
-    """What each of some queries mentions; nothing where DuckDB's parser does not tell."""
+    """Return the references of each query. A query that DuckDB cannot serialize has none."""
     trees = duck.rows(connection, _SERIALIZE, [queries]) if queries else []
     return [list(_inside(json.loads(tree).get("statements", []), frozenset())) for (tree,) in trees]
 
@@ -43,7 +43,10 @@ def mentions(connection: duck.Connection, queries: Sequence[str]) -> list[list[M
 def _inside(
     node: Any, hidden: frozenset[str], place: int = _NOWHERE, *, is_shown: bool = False
 ) -> Iterator[Mention]:
-    """hidden: the folded names of the common table expressions that are seen here. place: of a function in a FROM."""
+    """Yield the references in a subtree.
+
+    `hidden` has the folded names of the CTEs in scope. `place` is the offset of the enclosing table function.
+    """
     if isinstance(node, list):
         for one in node:
             yield from _inside(one, hidden, is_shown=is_shown)

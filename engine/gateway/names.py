@@ -1,4 +1,4 @@
-"""Names: which a table may take, and what they mean on a shard."""
+"""This module validates the names of new tables, and qualifies type names for use on a shard."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from .gateway import Gateway
 from .home import HOME
 
 REPLACEMENT = "\x1freplacement"
-"""What follows the name of a table in that of its replacement; no user's table may be called so."""
+"""A table's replacement has the table's name plus this suffix, which no user table may contain."""
 
 
 def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) -> None:
-    """Refuse a name that a table or view has, or that cannot be. or_replace: a table may have it.
+    """Reject a table name that is invalid or taken. With `or_replace`, an existing table may have it, but no view.
 
     Raises ProgrammingError or NotSupportedError.
     """
@@ -40,7 +40,7 @@ def check_name(gateway: Gateway, schema: str, name: str, *, or_replace: bool) ->
 
 
 def full_type_names(gateway: Gateway, text: str) -> str:
-    """The text with `schema.type` in full where that is a type: on a shard, a schema is one of the shard."""
+    """Prefix each `schema.type` with the database, since a shard would otherwise look in its own schema."""
     types = {known.key[1:] for known in gateway.catalog.definitions if known.kind == "TYPE"}
     if not types:
         return text

@@ -1,9 +1,8 @@
-"""The outline of a database: a DuckDB database in memory with all its definitions, and its tables empty.
+"""This module builds the *outline* of a database: an in-memory DuckDB database with its schema and no rows.
 
-DuckDB exports and copies databases as it finds them attached. What it finds here is what one plain DuckDB would have of
-ours: schemas, types, sequences, tables, macros, views and indexes, and no shards.
-Leaves to others: the rows, and our own clauses (`commands/files/export_database.py`,
-`admin/system_tables/schema_dump.py`).
+DuckDB exports and copies databases as they are attached. The outline has what a plain DuckDB database would have:
+schemas, types, sequences, tables, macros, views and indexes, and no shards. `commands/files/export_database.py` and
+`admin/system_tables/schema_dump.py` add the rows and duckraft's own clauses.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ from .shown_keys import added_later, whole_text
 from .user_catalog import SEARCH_PATH
 
 NAME = "duckraft_outline"
-"""What it is attached as, unless the caller says so; there is one of a name at a time."""
+"""The outline is attached under this name by default. Only one outline of a name can exist at a time."""
 
 _LISTED = {
     kind: f"""
@@ -67,10 +66,10 @@ _COMMENTS = f"""
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """A statement that makes something, or says a comment. schema, name: of what it is about; of an index, its table.
+    """A `Definition` is a statement that creates an object or sets a comment.
 
-    kind: `schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,
-    `foreign key` or `trigger`.
+    `schema` and `name` identify the object, or for an index its table. `kind` is `schema`, `type`, `sequence`, `table`,
+    `macro`, `view`, `index`, `comment`, `unique key`, `foreign key` or `trigger`.
     """
 
     kind: str
@@ -81,9 +80,10 @@ class Definition:
 
 @dataclass(frozen=True, slots=True)
 class Outline:
-    """connection: one of its own, on which it is attached. made: what made it, in an order in which that works.
+    """An `Outline` is attached on its dedicated `connection`.
 
-    missing: the views that it lacks, since their queries name something that is not there.
+    `made` lists the statements that built it, in a valid order. `missing` lists the views that could not be created
+    because they reference missing objects.
     """
 
     connection: duck.Connection
@@ -93,9 +93,10 @@ class Outline:
 
 @dataclass(frozen=True, slots=True)
 class Outlined:
-    """A table of an outline. name: schema and name. sql: that as DuckDB writes it.
+    """This describes a table of an outline.
 
-    stem: the name of its file in an export, without how it ends. columns: those with values of their own.
+    `name` is its schema and name, and `sql` is DuckDB's spelling of them. `stem` is the name of its export file without
+    the extension. `columns` excludes generated columns.
     """
 
     name: tuple[str, str]
@@ -105,11 +106,11 @@ class Outlined:
 
 
 def written_outline(connection: duck.Connection, folder: Path) -> tuple[str, list[Outlined]]:
-    """What makes the database that `connection` has attached, as EXPORT writes it, and its tables.
+    """Return the schema script of the attached outline as EXPORT writes it, and its tables.
 
-    The tables are in an order in which foreign keys hold. folder: for files, which are gone afterwards.
+    The tables are in an order that satisfies foreign keys. `folder` receives temporary files.
     """
-    # The files are empty, and CSV has all types: with others DuckDB may fail.
+    # The files have no rows, and CSV supports all types, whereas other formats may fail.
     place = folder / "outline"
     duck.execute(connection, f"EXPORT DATABASE {NAME} TO {quote_string(str(place))} (FORMAT csv)")
     schema, load = (read_script(place / name) for name in ("schema.sql", "load.sql"))
@@ -126,7 +127,7 @@ def written_outline(connection: duck.Connection, folder: Path) -> tuple[str, lis
 
 
 def loading(statement: str) -> CopyParts:
-    """What stands in a statement of a `load.sql`. Raises DataError."""
+    """Parse a statement of a `load.sql` script. Raises DataError."""
     parts = parse_copy(statement)
     if parts is None:
         raise DataError(
@@ -136,7 +137,7 @@ def loading(statement: str) -> CopyParts:
 
 
 def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column, ...]:
-    """The columns of a table of the outline, without those that are generated."""
+    """Return the columns of an outline table, except for the generated ones."""
     found = duck.rows(
         connection,
         "SELECT column_name, data_type FROM system.main.duckdb_columns() WHERE database_name = $1"
@@ -147,14 +148,13 @@ def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column
 
 
 def left_out(view: Definition) -> str:
-    """What a script says in place of a missing view: who loads it could not make that either."""
+    """Return the SQL comment that replaces a missing view in a script, since loading that view would fail too."""
     return f"/* references a missing object: {view.sql.replace('*/', '* /')} */"
 
 
 @contextmanager
 def scratch(gateway: Gateway, name: str = NAME) -> Iterator[duck.Connection]:
-    """A connection of its own, on which an empty database is attached. The caller holds a lock, so that there is one
-    of that name."""
+    """Yield a dedicated connection with an empty database attached. The caller's lock must keep the name unique."""
     connection = gateway.instance.cursor()
     duck.execute(connection, f"ATTACH ':memory:' AS {name}")
     try:
@@ -167,7 +167,7 @@ def scratch(gateway: Gateway, name: str = NAME) -> Iterator[duck.Connection]:
 
 @contextmanager
 def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
-    """The outline, while the context lasts. The caller holds a lock, as for `scratch`."""
+    """Build the outline for the duration of the block. The caller holds a lock, as for `scratch`."""
     with scratch(gateway, name) as connection:
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
         # What incremental views store is valid only in this database, and jobs build it again.
@@ -181,7 +181,7 @@ def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
 
 
 def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
-    """What makes everything, each behind what it is likely to need."""
+    """Return the statements that create all objects, each after its likely dependencies."""
     kept = {
         kind: [
             Definition(kind, known.schema, known.name, _unqualified(known.sql))
@@ -209,7 +209,7 @@ def _definitions(gateway: Gateway, connection: duck.Connection) -> list[Definiti
 
 
 def _named_sequence(schema: str, name: str, sql: str) -> str:
-    """DuckDB's text of a sequence, which leaves out the schema and all quotes, with its name as SQL writes it."""
+    """Qualify and quote the name in DuckDB's CREATE SEQUENCE text, which omits the schema and all quotes."""
     if schema == "main" and name.isidentifier():
         return sql
     full = f"{quote_identifier(schema)}.{quote_identifier(name)}"
@@ -221,7 +221,7 @@ def _is_partial(index: Definition) -> bool:
 
 
 def comments(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
-    """The COMMENT ON statements of everything that has a comment. connection: of the outline."""
+    """Return the COMMENT ON statements of all commented objects. `connection` is that of the outline."""
     duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
     found = duck.rows(connection, _COMMENTS)
     duck.execute(connection, "USE memory")
@@ -240,10 +240,10 @@ def comments(gateway: Gateway, connection: duck.Connection) -> list[Definition]:
 
 
 def foreign_keys(gateway: Gateway) -> list[Definition]:
-    """The statements that add the foreign keys, also those that DuckDB still keeps; before them those for unique keys
-    that DuckDB has not.
+    """Return the statements that add the unique keys that DuckDB's DDL omits, and then all foreign keys.
 
-    They come behind all tables, which may refer to each other, and best behind the rows.
+    Foreign keys that DuckDB still enforces are included. The statements must run after all tables exist, since tables
+    may reference each other, and preferably after the rows are loaded.
     """
     tables = list(gateway.catalog.listed_tables())
     found = [
@@ -268,7 +268,7 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
 
 
 def triggers(gateway: Gateway) -> list[Definition]:
-    """The statements that make the triggers. They come behind the rows, which must not fire them."""
+    """Return the statements that create the triggers. They run after the rows are loaded, which must not fire them."""
     return [
         Definition("trigger", one.definition.schema, one.parts.table[-1], one.definition.sql)
         for one in triggers_of(gateway.catalog)
@@ -278,8 +278,10 @@ def triggers(gateway: Gateway) -> list[Definition]:
 def _make(
     connection: duck.Connection, definitions: list[Definition]
 ) -> tuple[list[Definition], list[Definition]]:
-    """Run the statements, in rounds as long as one more succeeds: those that did, in that order, and those that never
-    do. Raises errors.Error for others than views."""
+    """Run the statements in rounds while there is progress.
+
+    Return those that succeeded, in order, and the views that never did. Raises errors.Error for any other failure.
+    """
     made: list[Definition] = []
     while definitions:
         failed: list[tuple[Definition, Error]] = []
@@ -290,7 +292,7 @@ def _make(
             except Error as error:
                 failed.append((definition, error))
         if len(failed) == len(definitions):
-            # Tables that refer to each other, or to what DuckDB does not know as a key.
+            # Tables may reference each other, or a key that DuckDB does not know.
             definitions = [definition for definition, _ in failed]
             bare = [bare_table(definition) for definition in definitions]
             at = next((at for at, one in enumerate(bare) if one != definitions[at]), None)
@@ -306,7 +308,7 @@ def _make(
 
 
 def _exportable(gateway: Gateway, definition: Definition) -> Definition:
-    """The definition of a table without its foreign keys if it refers to itself, which DuckDB exports not."""
+    """Strip the foreign keys from a self-referencing table, which DuckDB cannot export."""
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     may_have_states = definition.kind == "table" and STATE in definition.sql
     if may_have_states and (placed := gateway.find_placed((definition.schema, definition.name))):
@@ -323,14 +325,14 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
 
 
 def bare_table(definition: Definition) -> Definition:
-    """The definition of a table without its foreign keys; any other as it is."""
+    """Strip the foreign keys from a table's definition. Return any other definition unchanged."""
     if definition.kind != "table":
         return definition
     return replace(definition, sql=without_foreign_keys(definition.sql))
 
 
 def _unqualified(sql: str) -> str:
-    """A CREATE without the name of our database in front of the name."""
+    """Remove this database's qualifier from the object name in a CREATE statement."""
     lexemes = significant(sql)
     for index, lexeme in enumerate(lexemes):
         if lexeme.identifier.lower() == HOME and index + 1 < len(lexemes) and lexemes[index + 1].text == ".":

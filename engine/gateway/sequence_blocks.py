@@ -1,12 +1,13 @@
-"""How far sequences have come, kept in the catalog by blocks.
+"""This module makes sequences durable by reserving blocks of values in the catalog.
 
-A value is out when a row that holds it is committed on a shard, or is given to the user. Before either, `settle` looks
-how far each sequence has come and, where that is beyond its block, saves a new block in the catalog. So one save of the
-catalog is enough for a thousand values, and for any number that one statement draws. Of a sequence that ends, a block
-is a hundredth of what is left at most, so that crashes do not use it up.
-Promises: a value that was out is not given out again after a crash, unless the sequence cycles or was set back by
-`setval`; what was left of the block is lost, which leaves a gap. Closing the database leaves none.
-Leaves to others: making and dropping sequences (`commands/ddl/sequences.py`).
+A value is exposed when a row that contains it commits, or when it is returned to the user. Before either, `settle`
+checks each sequence, and saves a new block in the catalog if the sequence has left its block. One save thus covers a
+thousand values, or any number that a single statement draws. Unless a sequence cycles, a block is at most a hundredth
+of its remaining range, so that crashes do not exhaust it.
+
+An exposed value is never issued again after a crash, unless the sequence cycles or was reset by `setval`. A crash loses
+the rest of the block, which leaves a gap. A clean shutdown leaves none. `commands/ddl/sequences.py` creates and drops
+sequences.
 """
 
 from __future__ import annotations
@@ -30,28 +31,28 @@ if TYPE_CHECKING:
     from .gateway import Gateway
 
 BLOCK = 1000
-"""How many values one save of the catalog reserves at most."""
+"""One save of the catalog reserves at most this many values ahead."""
 
 _Key = tuple[str, str]
 _PREPARES = re.compile(r"\bprepare\b", re.IGNORECASE)
 
 
 class SequenceBlocks:
-    """Those of one database, and its sequences at the gateway. Whoever makes or hides one holds the write lock."""
+    """This class manages a database's gateway sequences and their blocks. `make` and `hide` need the write lock."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._blocks: dict[_Key, tuple[int, int]] = {}
-        """By sequence, the first and the last value of the block that is reserved in the catalog."""
+        """This maps each sequence to the first and last value of the block that is reserved in the catalog."""
         self._draws_unseen = False
-        """Whether a view, macro, prepared statement or temporary table may draw from a sequence without saying so."""
+        """This is true if a view, macro, prepared statement or temporary table may advance a sequence implicitly."""
 
     def note_definition(self, sql: str) -> None:
-        """A statement has defined what others may use without naming a sequence that it draws from."""
+        """Record a definition through which later statements may advance a sequence without naming it."""
         self._draws_unseen = self._draws_unseen or draws(sql)
 
     def may_draw(self, sql: str) -> bool:
-        """Whether a statement may have drawn from a sequence by itself, not by the default of a sharded table."""
+        """Return whether a statement may advance a sequence, other than through a sharded table's default."""
         if not self._gateway.catalog.sequences:
             return False
         if draws(sql):
@@ -60,30 +61,30 @@ class SequenceBlocks:
         return self._draws_unseen
 
     def refuse_draws(self, sql: str) -> None:
-        """Raise OperationalError if a statement of a standby names a sequence of the catalog to move it on."""
+        """Raise OperationalError if a statement on a standby would advance a catalog sequence."""
         if draws(sql) and self.advances_any(sql):
             raise takes_no_changes()
 
     def advances_any(self, sql: str) -> bool:
-        """Whether a text gives `nextval` or `setval` the name of a sequence of the catalog."""
+        """Return whether the SQL passes the name of a catalog sequence to `nextval` or `setval`."""
         named = {name[-1].lower() for name in (*sequence_names(sql), *sequence_names(sql, "setval"))}
         return any(sequence.key[1] in named for sequence in self._gateway.catalog.sequences)
 
     def restore(self) -> None:
-        """Make the sequences of the catalog at the gateway, each behind its last block. Raises errors.Error."""
+        """Create the catalog's sequences at the gateway, each positioned after its last block. Raises errors.Error."""
         for sequence in self._gateway.catalog.sequences:
             self.make(sequence)
             self.pass_block(sequence)
 
     def make(self, sequence: Sequence) -> None:
-        """Make a sequence of the catalog at the gateway, with its comments. Raises errors.Error."""
+        """Create a catalog sequence at the gateway, with its comments. Raises errors.Error."""
         duck.execute(self._gateway.instance, sequence.sql)
         for comment in self._gateway.catalog.comments:
             if comment.is_about("SEQUENCE", *sequence.key):
                 duck.execute(self._gateway.instance, comment.sql)
 
     def pass_block(self, sequence: Sequence) -> None:
-        """Have a sequence go on behind its last block, of which anybody may have values. Raises errors.Error."""
+        """Advance a sequence past its last block, any value of which may have been issued. Raises errors.Error."""
         name = ".".join(map(quote_identifier, (sequence.schema, sequence.name)))
         if sequence.reserved is None and sequence.first is not None:
             duck.execute(
@@ -94,23 +95,23 @@ class SequenceBlocks:
             self._blocks[sequence.key] = (sequence.reserved, sequence.reserved)
 
     def hide(self, sequence: Sequence) -> None:
-        """Take a sequence away at the gateway that the catalog has no more. Raises errors.Error."""
+        """Drop from the gateway a sequence that is no longer in the catalog. Raises errors.Error."""
         name = f"{HOME}.{quote_identifier(sequence.schema)}.{quote_identifier(sequence.name)}"
         duck.execute(self._gateway.instance, f"DROP SEQUENCE IF EXISTS {name}")
         self.forget(sequence)
 
     def forget(self, sequence: Sequence) -> None:
-        """A sequence is gone, or another one has its name: what was reserved of it counts no more."""
+        """Discard the block of a sequence that was dropped or replaced."""
         self._blocks.pop(sequence.key, None)
 
     def settle(self) -> None:
-        """Have every value that was drawn so far reserved in the catalog file. Raises errors.Error if that fails."""
+        """Reserve every value drawn so far in the catalog file. Raises errors.Error."""
         if not self._gateway.catalog.sequences or not self._beyond():
             return
         with self._gateway.write_lock:
             blocks = self._beyond()
             if blocks and self._gateway.catalog.standby is not None:
-                # By a view or a macro. The statement fails; the next ones have drawn nothing.
+                # A view or macro has drawn a value. Fail this statement, but not the following ones.
                 self._blocks.update({key: (last, last) for key, (last, _) in blocks.items()})
                 raise takes_no_changes()
             reserved = {key: last for key, (_, last) in blocks.items()}
@@ -124,12 +125,12 @@ class SequenceBlocks:
         return block is not None and all(min(block) <= value <= max(block) for value in values)
 
     def with_reserved(self, catalog: Catalog) -> Catalog:
-        """A catalog that was made before others may have drawn, with what is reserved by now."""
+        """Update a catalog with the reservations that other sessions have made since it was built."""
         known = self._gateway.catalog.sequences
         return _reserving(catalog, {one.key: one.reserved for one in known if one.reserved is not None})
 
     def give_back(self) -> None:
-        """Before the database closes: reserve no more than was drawn. What cannot be saved stays reserved."""
+        """Release the unused reservations before the database closes. They remain if the catalog cannot be saved."""
         if not self._blocks or self._gateway.catalog.standby is not None:
             return
         with self._gateway.write_lock, suppress(Error):
@@ -138,16 +139,17 @@ class SequenceBlocks:
                 self._gateway.catalogs.publish(drawn)
 
     def as_drawn(self) -> tuple[Sequence, ...]:
-        """The sequences, each reserved as far as it was drawn. Who has drawn more since reserves it before it is out.
+        """Return the sequences, each reserved only up to its last drawn value.
 
-        The caller holds the write lock. Raises errors.Error.
+        A session that draws more must reserve again before exposing it. The caller holds the write lock. Raises
+        errors.Error.
         """
         self._blocks.clear()
         drawn = {key: last for key, last, *_ in self._states()}
         return _reserving(self._gateway.catalog, drawn).sequences
 
     def _beyond(self) -> dict[_Key, tuple[int, int]]:
-        """The new block of each sequence that has come to the end of its old one."""
+        """Return a new block for each sequence whose last value is outside its reserved block."""
         blocks: dict[_Key, tuple[int, int]] = {}
         for key, last, lowest, highest, step, cycles in self._states():
             block = self._blocks.get(key)
@@ -158,7 +160,7 @@ class SequenceBlocks:
         return blocks
 
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
-        """(key, last value, lowest, highest, step, whether it cycles) of each sequence that was drawn from."""
+        """Return (key, last value, minimum, maximum, step, cycles) for each sequence that has been used."""
         with self._gateway.asking(about_rows=False) as connection:
             ask = partial(
                 duck.rows,
@@ -167,7 +169,8 @@ class SequenceBlocks:
                 " min_value, max_value, increment_by, cycle"
                 f" FROM system.main.duckdb_sequences() WHERE database_name = '{HOME}' AND last_value IS NOT NULL",
             )
-            found = self._gateway.transactions.memory.run_small(ask)  # Its statement may have committed.
+            # The statement may already have committed.
+            found = self._gateway.transactions.memory.run_small(ask)
         return [
             ((schema, name), last, low, high, step, cycles)
             for schema, name, last, low, high, step, cycles in found

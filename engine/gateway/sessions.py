@@ -1,4 +1,4 @@
-"""The released import path of `Client`, which `Database.session` takes. New code uses `services/sessions.py`."""
+"""This module keeps the public import path of `Client` for `Database.session`. New code uses `services/sessions.py`."""
 
 from .services.sessions import Client
 

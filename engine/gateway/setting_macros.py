@@ -1,4 +1,4 @@
-"""SQL reads the settings of `engine/settings.py` like DuckDB's: by `current_setting()` and `duckdb_settings()`."""
+"""This module exposes the settings of `engine/settings.py` through `current_setting()` and `duckdb_settings()`."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from ..types import quote_string
 from .archive_settings import OF_ARCHIVE
 
 VARIABLE = "duckraft_settings"
-"""The variable of the session's connection to the gateway that has the values that are not the defaults."""
+"""This variable of the session's gateway connection has the values that differ from the defaults."""
 
 
 READER = "duckraft_option"
-"""The macro that reads one setting. Its name is as long as `current_setting`, whose place it takes."""
+"""This macro reads one setting. Its name has the same length as `current_setting`, which it replaces."""
 
 
 READABLE = SESSION_SETTINGS | {
@@ -30,13 +30,13 @@ READABLE = SESSION_SETTINGS | {
     )
     for one in OF_ARCHIVE.values()
 }
-"""With those of the archive, which the catalog keeps and admin commands change."""
+"""These include the archive settings, which the catalog stores and admin commands change."""
 
 
 def rows_sql(values: Mapping[str, str]) -> str:
-    """A query for the settings as rows of `duckdb_settings()`, with the values of the session that runs it.
+    """Return a query for the settings as rows of `duckdb_settings()`, with the values of the session that runs it.
 
-    values: of those that are global, where they are not the defaults.
+    `values` has the global settings that differ from their defaults.
     """
     listed = ", ".join(
         f"({quote_string(setting.name)}, {quote_string(values.get(setting.name, setting.default))},"
@@ -52,7 +52,7 @@ def rows_sql(values: Mapping[str, str]) -> str:
 
 
 def reading_own(sql: str) -> str:
-    """The statement with `current_setting('x')` reading a setting of ours where x is one; positions in it stay."""
+    """Redirect each `current_setting('x')` of a duckraft setting to `READER`, without shifting any position."""
     if "current_setting" not in sql.lower():
         return sql
     lexemes = significant(sql)
@@ -65,7 +65,7 @@ def reading_own(sql: str) -> str:
 
 
 def as_written(name: str) -> str:
-    """The name that a column of such a statement has in the user's."""
+    """Restore the user's spelling in a column name that `reading_own` has changed."""
     return name.replace(READER, "current_setting")
 
 

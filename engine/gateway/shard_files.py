@@ -1,10 +1,8 @@
-"""The shards of a database: their WAL, and their files, made when a table first needs them.
+"""This module manages a database's WAL and shard files. A shard is created when a table first needs it.
 
-Promises: files are made, and synced, before the catalog names them. Those of a shard that could not be made are taken
-away again. Statements may run meanwhile: a shard is among the stores of the transactions only when it is attached, and
-is there to stay.
-Leaves to others: what is in them (`storage/shard.py`, `storage/log.py`). Whoever makes shards holds the gateway's write
-lock.
+Files are created and fsynced before the catalog names them, and are removed again if creation fails. Statements may run
+meanwhile, because a shard is added to the transaction layer's stores only once it is attached and permanent. Creating
+shards requires the gateway's write lock. `storage/shard.py` and `storage/log.py` define the files' contents.
 """
 
 from __future__ import annotations
@@ -23,9 +21,9 @@ from ..transactions.transactions import Transactions
 
 
 class ShardFiles:
-    """Those of one database. directory: None for a database in memory, whose shards have neither file nor log.
+    """This class manages the files of one database. Without a `directory`, it is in memory and has no files or WAL.
 
-    sync_log: makes a log's data durable; a test may put a disk in its place that fails.
+    `sync_log` makes the WAL durable. A test may replace it to simulate a failing disk.
     """
 
     sync_log: Callable[[int], None] = staticmethod(os.fdatasync)
@@ -43,8 +41,10 @@ class ShardFiles:
         self._catalogs = catalogs
 
     def ensure(self, numbers: Iterable[int]) -> None:
-        """Make those of these shards that the database does not have yet, and the one of reference tables, which every
-        search path names. Raises errors.Error."""
+        """Create any of these shards that are missing. Raises errors.Error.
+
+        The shard of the reference tables is always included, because every search path names it.
+        """
         known = {known.number for known in self._catalogs.in_force.shards}
         missing = [number for number in sorted({REFERENCE_SHARD, *numbers}) if number not in known]
         if not missing:
@@ -54,7 +54,7 @@ class ShardFiles:
             self._catalogs.publish(self._catalogs.in_force.with_shards(made))
 
     def follow(self, catalog: Catalog) -> None:
-        """Make the shards that are new in a catalog that another node has made. Raises errors.Error."""
+        """Create the shards that are new in a catalog from another node. Raises errors.Error."""
         known = {*(one.number for one in self._catalogs.in_force.shards), *self._transactions.stores}
         missing = sorted(one.number for one in catalog.shards if one.number not in known)
         if missing:
@@ -62,7 +62,7 @@ class ShardFiles:
                 pass
 
     def attach(self, number: int, path: Path) -> None:
-        """Attach a shard that is there. Raises errors.Error."""
+        """Attach an existing shard. Raises errors.Error."""
         shard.attach(self._instance, number, path, self._catalogs.in_force.database_id)
         self._transactions.add_shard(number, self._instance)
 
@@ -78,7 +78,7 @@ class ShardFiles:
         """Open the WAL of an embedded database, before its shards are attached. Raises errors.Error."""
         if self._directory is None:
             return
-        from ..transactions.local_wal import LocalWal  # Late: a database in memory has none.
+        from ..transactions.local_wal import LocalWal  # Imported lazily: an in-memory database has no WAL.
         from ..transactions.wal_migration import create_wal, install_wal
 
         database_id = self._catalogs.in_force.database_id
@@ -98,7 +98,7 @@ class ShardFiles:
 
     @contextmanager
     def _making(self, numbers: Sequence[int]) -> Iterator[None]:
-        """Make shards, durably, before the block. Transactions find them behind it. Raises errors.Error."""
+        """Create shards durably before the block, and expose them to transactions after it. Raises errors.Error."""
         try:
             with self._transactions.memory.reserve():
                 self._make(numbers)
@@ -115,10 +115,10 @@ class ShardFiles:
         self._admit(numbers)
 
     def _make(self, numbers: Sequence[int]) -> None:
-        """Make and attach shards. Raises errors.Error or OSError."""
+        """Create and attach shards. Raises errors.Error or OSError."""
         database_id = self._catalogs.in_force.database_id
-        # An open transaction that has listed DuckDB's tables keeps a file that was empty then from being written. So
-        # where there may be some, files are made by another instance, and attached when they are complete.
+        # An open transaction that has listed DuckDB's tables blocks writing a file that was empty at that time. If
+        # transactions may be open, a separate instance creates the files, and they are attached when complete.
         is_aside = self._directory is not None and bool(self._transactions.stores)
         with closing(duck.open_instance(threads=1)) if is_aside else nullcontext(self._instance) as maker:
             for number in numbers:
@@ -134,7 +134,7 @@ class ShardFiles:
             self._transactions.add_shard(number, self._instance)
 
     def _file(self, number: int) -> str | None:
-        """The file of a shard as the catalog names it."""
+        """Return a shard's relative path as the catalog records it, or None for an in-memory shard."""
         path = self._path(number)
         return str(path.relative_to(self._directory.path)) if path and self._directory else None
 

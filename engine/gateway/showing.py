@@ -1,8 +1,7 @@
-"""What sessions see at the gateway follows a catalog that was put in force as a whole.
+"""This module synchronizes the gateway's objects with a catalog that was replaced as a whole.
 
-Promises: after `show_change` the gateway has the tables, views, macros, types, schemas, sequences and comments of the
-catalog in force, and no others.
-Leaves to others: what the shards hold, and how far sequences have come.
+After `show_change`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of the
+current catalog. The contents of shards and the positions of sequences are out of scope.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from .names import REPLACEMENT
 
 
 def show_change(gateway: Gateway, before: Catalog) -> None:
-    """Show what the catalog in force has, where so far that of `before` was shown. Raises errors.Error."""
+    """Update the gateway's objects from the catalog `before` to the current one. Raises errors.Error."""
     hide_gone(gateway, before, gateway.catalog)
     _show(gateway, before, gateway.catalog)
     after = gateway.catalog.grouped
@@ -28,7 +27,7 @@ def show_change(gateway: Gateway, before: Catalog) -> None:
 
 
 def hide_gone(gateway: Gateway, before: Catalog, after: Catalog) -> None:
-    """Take away what is no more, or is another now. What hangs on it may have gone with it."""
+    """Drop the objects that were removed or replaced. Their dependents may disappear with them."""
     kept = set(after.definitions)
     for definition in reversed([each for each in before.definitions if each not in kept]):
         gateway.views.forget_waiting(definition.key)
@@ -36,7 +35,7 @@ def hide_gone(gateway: Gateway, before: Catalog, after: Catalog) -> None:
             _drop(gateway, definition)
     ready = {table.key for table in after.ready_tables()}
     for table in before.ready_tables():
-        # The view of one that is being replaced stays, if it will find all rows of the other once that has its name.
+        # A table that is being replaced keeps its view if that will find all rows of the renamed replacement.
         other = after.table(table.schema, table.name + REPLACEMENT)
         if table.key not in ready and (other is None or other.homes != table.homes):
             gateway.views.hide(table)
@@ -54,7 +53,7 @@ def hide_gone(gateway: Gateway, before: Catalog, after: Catalog) -> None:
 
 
 def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
-    """Make what is new, in an order in which each thing finds what it names."""
+    """Create the new objects in dependency order."""
     make_schemas(gateway, after)
     known = set(before.definitions)
     new = [each for each in after.definitions if each not in known]
@@ -70,7 +69,7 @@ def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
 
 
 def shown_tables(catalog: Catalog) -> list[Table]:
-    """Those that have views. A replacement has none: the shards may call it otherwise by now."""
+    """Return the tables that get views. A replacement gets none, since the shards may already have renamed it."""
     return [table for table in catalog.ready_tables() if not table.name.endswith(REPLACEMENT)]
 
 
@@ -79,7 +78,7 @@ def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
     texts = [comment.undoing_sql for comment in before.comments if comment.key not in kept]
     texts += [comment.sql for comment in after.comments if comment not in said]
     for text in texts:
-        with suppress(Error):  # What it is about may be gone, or it waits with that.
+        with suppress(Error):  # The object may be gone, or still waiting to be created with its comment.
             duck.execute(gateway.instance, text)
 
 
@@ -88,14 +87,14 @@ def _versions(tables: Iterable[Table]) -> Iterable[tuple[tuple[str, str], int]]:
 
 
 def _schemas(catalog: Catalog) -> set[str]:
-    """Their names, each spelt as when it was made."""
+    """Return the names of a catalog's schemas, in their original spelling."""
     named = {definition.name for definition in catalog.definitions if definition.kind == "SCHEMA"} | {"main"}
     folded = {name.lower() for name in named}
     return named | {table.schema.lower() for table in catalog.ready_tables()} - folded
 
 
 def make_schemas(gateway: Gateway, catalog: Catalog) -> None:
-    """Make those of a catalog that are not there. Raises errors.Error."""
+    """Create the missing schemas of a catalog. Raises errors.Error."""
     for schema in _schemas(catalog):
         duck.execute(gateway.instance, f"CREATE SCHEMA IF NOT EXISTS {HOME}.{quote_identifier(schema)}")
 

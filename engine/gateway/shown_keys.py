@@ -20,7 +20,7 @@ from .shards.declarations import declared_text, key_text, listed_name, local_con
 from .shards.definitions import default_name
 
 AFTER_ALL = 1 << 30
-"""This place in the order of a table's constraints follows all those that its shards have."""
+"""This position sorts after all constraints that a table's shards have."""
 
 _CONSTRAINT = {
     "name": "VARCHAR",
@@ -59,7 +59,7 @@ def field_sql(comment: str, name: str) -> str:
 
 
 def keys_json(connection: duck.Connection, table: Table, text: str | None) -> str:
-    """Return the description of a table. text: the CREATE TABLE of its shards, if it has local constraints."""
+    """Return the description of a table. `text` is its shards' CREATE TABLE, if it has local constraints."""
     written = partial(written_name, connection)
     constraints = list(_constraints(connection, table))
     keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
@@ -113,7 +113,7 @@ def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str
 def _index(
     table: Table, index: TableIndex, condition: str | None, written: Callable[[str], str]
 ) -> dict[str, object]:
-    """Describe an index. condition: its WHERE clause, which may be empty, or None if it is not unique."""
+    """Describe an index. `condition` is its WHERE clause, which may be empty, or None if the index is not unique."""
     target = ("" if table.key[0] == "main" else f"{written(table.schema)}.") + written(table.name)
     target += index.definition if index.definition.startswith("(") else f" {index.definition}"
     listed, is_unique = index.definition[columns_at(index.definition) :], condition is not None
@@ -129,7 +129,7 @@ def _index(
 
 
 def added_later(table: Table) -> list[str]:
-    """The statements that give a table what DuckDB's text of it does not say of its unique keys."""
+    """Return the statements that add the unique keys and key names that DuckDB's DDL for a table omits."""
     name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
     found: list[str] = []
     for key in table.declared_global_keys:
@@ -148,7 +148,7 @@ def added_later(table: Table) -> list[str]:
 
 
 def whole_text(table: Table | None, key: ForeignKey) -> str:
-    """A foreign key with all that is said of it. Without the table that has it, its parent always has a schema."""
+    """Return the complete clause of a foreign key. Without `table`, the parent's name is always schema-qualified."""
     options = "".join(
         f" ON {event} {action}"
         for event, action in (("DELETE", key.on_delete), ("UPDATE", key.on_update))
@@ -158,7 +158,7 @@ def whole_text(table: Table | None, key: ForeignKey) -> str:
 
 
 def _is_alone(table: Table, key: UniqueKey) -> bool:
-    """Whether no other key would get the same name, or has it."""
+    """Return whether no other key has, or would get, this key's default name."""
     usual = default_name(table.name, key.kind, key.columns)
     others = (other for other in table.unique_keys if other != key)
     return all(
@@ -169,7 +169,7 @@ def _is_alone(table: Table, key: UniqueKey) -> bool:
 def _plain_text(
     table: Table | None, key: ForeignKey, written: Callable[[str], str] = quote_identifier
 ) -> str:
-    """A foreign key as DuckDB writes it."""
+    """Return a foreign key's clause as DuckDB formats it."""
     schema, name = map(written, key.parent)
     parent = name if table is not None and key.parent_key[0] == table.key[0] else f"{schema}.{name}"
     return f"FOREIGN KEY ({_listed(key.columns, written)}) REFERENCES {parent}({_listed(key.parent_columns, written)})"

@@ -1,4 +1,4 @@
-"""What `duckdb_triggers()` lists of ours: no DuckDB has these triggers, so a view has their rows as constants."""
+"""This module lists duckraft's triggers, which DuckDB does not know, in a constant view for `duckdb_triggers()`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .home import HOME
 VIEW = f"{HOME}.{SCHEMA}.triggers"
 
 _FIRST_OID = 1 << 32
-"""Behind those of all that DuckDB has."""
+"""Trigger OIDs start above all of DuckDB's."""
 _TEXTS = (
     "schema_name",
     "trigger_name",
@@ -27,7 +27,7 @@ _SHAPE = [{**dict.fromkeys(_TEXTS, "VARCHAR"), "columns": ["VARCHAR"], "trigger_
 
 
 def view_sql(triggers: Sequence[Trigger]) -> str:
-    """The statement that makes the view, with the columns that DuckDB does not have of the schemas."""
+    """Return the statement that creates the view. It omits the columns that are joined in from `duckdb_schemas()`."""
     rows = [
         {
             "schema_name": one.definition.schema,

@@ -1,9 +1,10 @@
-"""What the shards hold, as DuckDB's own statistics tell: rows, bytes, and the bounds of columns.
+"""This module reads the row counts, sizes and column bounds of shards from DuckDB's own statistics.
 
-Promises: estimates are as of the last change of any shard, or newer. Bounds hold for every row that was committed when
-they were read, and say after how many changes of their shard that was; DuckDB widens them with each row and prunes by
-them itself. Nothing is counted or scanned: reading costs 0.3 ms a shard, once after each change.
-Leaves to others: what is made of them (`planner`), noticing that they no longer hold (`versions.py`).
+Estimates are at least as recent as the last write to any shard. Bounds cover every row that was committed when they
+were read, and record the shard's write count at that time. DuckDB widens them with each row, and prunes by them itself.
+Nothing is scanned: reading costs 0.3 ms per shard, once after each write.
+
+The `planner` uses the statistics, and `versions.py` detects when they are outdated.
 """
 
 from __future__ import annotations
@@ -35,16 +36,16 @@ _WIDTHS = {
     **dict.fromkeys(("INTEGER", "UINTEGER", "FLOAT", "DATE"), 4),
     **dict.fromkeys(("HUGEINT", "UHUGEINT", "UUID", "INTERVAL"), 16),
 }
-"""Bytes of one value, where it is not 8."""
+"""These are the sizes of the types whose values do not take 8 bytes."""
 
 _TEXT = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM")
 _RECENT_S = 1.0
 _NESTED_BYTES = 64
-"""For lists, structs and what else has parts: their sizes are not among the statistics."""
+"""This size is assumed for lists, structs and other nested types, which have no size statistics."""
 
 
 class ShardStatistics:
-    """A `planner.statistics.Statistics` for all sessions of a database. Safe for threads."""
+    """This class implements `planner.statistics.Statistics` for all sessions of a database. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -52,9 +53,9 @@ class ShardStatistics:
         self.locate: Callable[[Table, UniqueKey, Sequence[tuple[Any, ...]]], set[int] | None] = lambda *_: (
             None
         )
-        """The shards that may have values of a unique key, if that is known; set by whoever enforces such keys."""
+        """This returns the shards that may have values of a unique key, or None if unknown. Key enforcement sets it."""
         self.shown_version: int | None = None
-        """The version of the catalog whose tables the view `duckraft.statistics` shows."""
+        """The view `duckraft.statistics` shows the tables of this catalog version."""
         self._lock = threading.Lock()
         self._rows: dict[tuple[int, str, str], int] = {}
         self._read_s = -math.inf
@@ -63,14 +64,14 @@ class ShardStatistics:
         self._bounds: dict[tuple[tuple[str, str], int], tuple[int, ShardBounds | None]] = {}
 
     def rows(self, table: Table, shard: int) -> int:
-        """About how many rows a shard of a table has: deleted ones may still count."""
+        """Estimate the number of rows in one shard of a table. Deleted rows may still be counted."""
         as_of = (self._gateway.catalog.version, self._gateway.versions.total)
         if as_of != self._rows_as_of:
             self._read_rows(as_of)
         return self._rows.get((_home(table, shard), *table.key), 0)
 
     def _read_rows(self, as_of: tuple[int, int] | None) -> None:
-        """as_of: None leaves out the rows in memtables, whose flush would take longer than the rest."""
+        """Refresh the row counts. If `as_of` is None, skip the memtables, whose flush would take most of the time."""
         self._read_s = time.monotonic()
         if as_of is not None:
             self._gateway.transactions.flush_unpinned()
@@ -79,7 +80,7 @@ class ShardStatistics:
             self._rows_as_of = as_of
 
     def bytes(self, table: Table, shard: int) -> int:
-        """About how many bytes these rows take when they are moved, uncompressed."""
+        """Estimate the uncompressed bytes needed to transfer one shard of a table."""
         return self.bytes_of(table, self.rows(table, shard))
 
     def rough_bytes(self, table: Table, rows: int) -> int:
@@ -88,11 +89,11 @@ class ShardStatistics:
         return round(rows * width)
 
     def bytes_of(self, table: Table, rows: int) -> int:
-        """As `bytes`, of so many rows: for who has counted them."""
+        """Estimate the uncompressed bytes of a given number of a table's rows."""
         return round(rows * self._width(table)) if rows else 0
 
     def recent_bytes(self, table: Table, shard: int) -> int:
-        """As `bytes`, or as that was a second ago: for what is asked more often than it needs to be right."""
+        """Return an estimate like `bytes` that may be a second old, for frequent callers that need no precision."""
         as_of = (self._gateway.catalog.version, self._gateway.versions.total)
         if time.monotonic() - self._read_s > _RECENT_S and as_of != self._rows_as_of:
             is_flushed = all(
@@ -103,9 +104,9 @@ class ShardStatistics:
         return round(known * self._width(table)) if known else 0
 
     def bounds(self, table: Table, columns: Sequence[str]) -> list[ShardBounds | None]:
-        """The bounds of these columns (names in lower case) on each of the table's shards in order.
+        """Return the bounds of these lowercase columns for each of the table's shards, in order.
 
-        None for a shard that is being changed, or whose latest rows a checkpoint holds back.
+        An entry is None if the shard is being written, or if a checkpoint holds back its latest rows.
         """
         versions = self._gateway.versions
         found: list[ShardBounds | None] = []
@@ -131,7 +132,7 @@ class ShardStatistics:
         return found
 
     def lacking(self, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]) -> dict[int, int]:
-        """The shards that are known to have none of these values of a unique key, and how often each was changed."""
+        """Return the shards that certainly have none of these values of a unique key, with their write counts."""
         changes = list(map(self._gateway.versions.changes, table.placements))
         located = self.locate(table, key, values)
         if located is None:
@@ -141,27 +142,27 @@ class ShardStatistics:
         }
 
     def _known_bounds(self, table: Table, number: int, changes: int | None) -> ShardBounds | None:
-        """The bounds that were read when the shard of the database had been changed so often."""
+        """Return the cached bounds of a shard if they were read at this write count, and otherwise None."""
         version, known = self._bounds.get((table.key, number), (0, None))
         return known if known is not None and (version, known.changes) == (table.version, changes) else None
 
     def _read_bounds(
         self, table: Table, columns: Sequence[str], numbers: Sequence[int]
     ) -> dict[int, dict[str, Bounds | None]]:
-        """By shard of the table and column, what DuckDB says."""
+        """Read the bounds from DuckDB, and return them by table shard and column."""
         asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in columns)
         parts = [
             f"(SELECT {number}, {asked} FROM {shard_table(table, number)} LIMIT 1)" for number in numbers
         ]
         with self._gateway.asking(about_rows=False) as connection:
             rows = duck.rows(connection, " UNION ALL ".join(parts))
-        # A shard without rows has no statistics: no value is there.
+        # An empty shard returns no statistics, and gets empty bounds.
         nothing: dict[str, Bounds | None] = dict.fromkeys(columns, Bounds(None, None, nullable=False))
         told = {row[0]: dict(zip(columns, map(_bounds_of, row[1:]), strict=True)) for row in rows}
         return {number: told.get(number, nothing) for number in numbers}
 
     def _width(self, table: Table) -> float:
-        """The bytes of a row: texts are as long as those on the table's largest shard at the time when it was asked."""
+        """Estimate the bytes per row. String lengths are measured on the largest shard, once per table version."""
         known = self._widths.get(table.key)
         if known is None or known[0] != table.version:
             largest = max(range(table.strategy.shard_count), key=lambda number: self.rows(table, number))
@@ -184,7 +185,7 @@ class ShardStatistics:
 
 
 def _bounds_of(statistics: Mapping[str, Any] | None) -> Bounds | None:
-    """The bounds in what `stats()` says of a column; None if it says none."""
+    """Extract a column's bounds from the output of `stats()`, or return None if it has none."""
     if statistics is None:
         return None
     if statistics.get("min") is None or statistics.get("max") is None:
@@ -193,7 +194,7 @@ def _bounds_of(statistics: Mapping[str, Any] | None) -> Bounds | None:
 
 
 def _fixed_width(kind: str) -> int:
-    """The bytes of a value of this type; for texts, those that it takes besides its characters."""
+    """Return the bytes per value of a type. For strings, this excludes the characters."""
     if _TEXT.match(kind):
         return 4
     if "[" in kind or kind.startswith(("STRUCT", "MAP", "UNION", "VARIANT")):
@@ -202,5 +203,5 @@ def _fixed_width(kind: str) -> int:
 
 
 def _home(table: Table, number: int) -> int:
-    """The database's shard that holds a shard of a table."""
+    """Return the database shard that stores a shard of a table."""
     return table.placements[0 if table.is_reference else number]

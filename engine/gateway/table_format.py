@@ -14,7 +14,7 @@ from .gateway import Gateway
 
 
 class NodeFormats:
-    """The newest catalog format that each other node of a database can read."""
+    """This class tracks the newest catalog format that each other node of a database can read."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self.reported: Callable[[], Mapping[str, int | None]] = dict

@@ -1,10 +1,10 @@
-"""Opening a database of an earlier format: what it has becomes what this version would have made.
+"""This module upgrades a database of an earlier on-disk format when it is opened.
 
-Before format 3 the shards had no logs, and DuckDB kept a write-ahead log beside each file. What is in that comes into
-the file, and each shard gets an empty log of its own. Such per-shard logs are then migrated to one WAL.
-Promises: the catalog says the new format when all is done, not before: after a crash on the way the database is one of
-the old format, and the next opening does what is missing. No row is changed.
-Leaves to others: reading catalogs of all formats (`catalog/codec.py`).
+Before format 3, duckraft had no logs, and DuckDB kept its own WAL next to each shard file. That WAL is applied to the
+file, and each shard gets an empty log. Such per-shard logs are then migrated to one WAL.
+
+The catalog records the new format only when the conversion is complete. After a crash, the database still has the old
+format, and the next open finishes the work. No row is changed. `catalog/codec.py` reads catalogs of all formats.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ FORMAT_WITH_LOGS = 3
 def upgrade(
     instance: duck.Connection, directory: DataDirectory, store: CatalogStore, catalog: Catalog
 ) -> None:
-    """Bring a database that was just locked to the present format, unless it has it. Raises errors.Error."""
+    """Upgrade a database that was just locked to the current format, if necessary. Raises errors.Error."""
     if store.format < FORMAT_WITH_LOGS:
         _add_logs(instance, directory, store, catalog)
     if has_wal(directory):
@@ -56,7 +56,7 @@ def _add_logs(
 
 
 def _make_log(directory: DataDirectory, catalog: Catalog, number: int) -> None:
-    """An empty log. One that is not is of a later time than the catalog: its rows must not be given up."""
+    """Create an empty log. Reject a non-empty one, which is newer than the catalog and must not be discarded."""
     path = directory.log_path(number)
     with SegmentedLog.open(path, database_id=catalog.database_id, shard=number) as log:
         if log.last_sequence:

@@ -1,13 +1,13 @@
-"""DuckDB's own catalog as the user made it: each table once, with its keys and defaults, and no shards.
+"""This module presents DuckDB's catalog as the user defined it: each table once, with its keys, and no shards.
 
-DuckDB's catalog functions (`duckdb_tables()`, …) would list the tables of every attached shard, and at the gateway a
-view for each table. Macros of the same names stand in front of them, in a schema that the search path of a session's
-connection to the gateway names. DuckDB looks up what its own views read (`information_schema`, `pg_catalog`,
-`sqlite_master`) and what its lists read (`SHOW TABLES`) along that path too, so they all show the same.
-Promises: rows and columns are those that one plain DuckDB would show. What has a table's name in a shard that is none
-of its placements does not count. `system.main.duckdb_tables()` is still DuckDB's own: the SQL of this package says so
-wherever it asks for shards.
-Leaves to others: statements about one table (`listing.py`).
+DuckDB's catalog functions (`duckdb_tables()`, …) would list the tables of every attached shard, and a gateway view for
+each table. Macros of the same names shadow them, in a schema on the search path of each session's gateway connection.
+DuckDB's own views (`information_schema`, `pg_catalog`, `sqlite_master`) and lists (`SHOW TABLES`) resolve those
+functions by the same path, so they all agree.
+
+The rows and columns, including defaults, are those that a plain DuckDB would show. A table of the same name on a shard
+outside its placements is ignored. `system.main.duckdb_tables()` remains DuckDB's own function, which this package calls
+wherever it needs to see shards. `listing.py` handles statements about a single table.
 """
 
 from __future__ import annotations
@@ -28,18 +28,18 @@ from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
 from .shown_keys import AFTER_ALL, field_sql
 
 SCHEMA = "memory.duckraft_lists"
-"""Where the macros are."""
+"""This schema contains the macros."""
 
 SEARCH_PATH = f"memory.main,{SCHEMA}"
-"""The search path of a session's connection to the gateway."""
+"""A session's gateway connection has this search path."""
 
 KEPT = "duckraft_kept"
-"""The variable of a session's connections with the settings that duckraft keeps in DuckDB's place, by their names."""
+"""This variable of a session's connections maps the names of emulated DuckDB settings to their values."""
 SEARCHED = "searched schemas"
-"""One more entry of it, where the session has a search path: their folded names, with commas between them."""
+"""If the session has a search path, this entry of `KEPT` lists its folded schema names, separated by commas."""
 
 _ROW_COUNTS = f"{SCHEMA}.duckraft_row_counts()"
-"""The macro with the row counts of distributed tables."""
+"""This macro returns the row counts of distributed tables."""
 _NOT_OURS = (
     "NOT starts_with(database_name, 'duckraft_')"
     " AND NOT (database_name = 'memory' AND (schema_name = 'duckraft' OR starts_with(schema_name, 'duckraft_')))"
@@ -51,8 +51,10 @@ _MADE_BY_US = (
     "(database_name = 'temp' AND regexp_matches({0}, '^(__)?duckraft_')"
     f" OR database_name = 'memory' AND starts_with({{0}}, '{ROWS_PREFIX}'))"
 )
-"""What duckraft makes beside the user's: temporary tables and views while it runs a statement, the views with the rows
-of tables. To be filled in: the column of the name."""
+"""This condition matches internal objects: a statement's temporary tables and views, and the row views of tables.
+
+The placeholder is the column that has the object's name.
+"""
 
 _MOVED = (
     "'memory' AS database_name, h.database_oid AS database_oid, h.schema_name AS schema_name,"
@@ -61,9 +63,9 @@ _MOVED = (
 
 
 def _of_tables(homes: str, shards: str, function: str, replaced: str, completed: str = "FROM stored") -> str:
-    """The rows of a function about tables: those of the user's tables come from one shard of each.
+    """Return a query over a catalog function that takes the rows for each user table from one of its shards.
 
-    completed: a query that adds what only the catalog has to these rows, which it reads as `stored`.
+    `completed` is a query that reads these rows as `stored`, and adds what only duckraft's catalog has.
     """
     return f"""
         WITH homes AS (FROM {homes}), stored AS (
@@ -94,21 +96,21 @@ def _settings(values: Mapping[str, str]) -> str:
 
 _READS = f"SELECT * FROM {VIEWS}."
 _OF_VIEW = rf"""'^((?:"[^"]*"|[^"''])*)SELECT [*] FROM {VIEWS}[.]"[^"]*"[(]''(.*)''[)];$'"""
-"""Matches what DuckDB has of a view that reads a macro of ours, but no text in which a user quotes such a query."""
+"""This matches DuckDB's text of a view that reads an internal macro, but not a user's quotation of such a query."""
 _VIEW_TEXT = f"""
     CASE WHEN contains(sql, '{_READS}') AND regexp_matches(sql, {_OF_VIEW}, 's') THEN
         regexp_extract(sql, {_OF_VIEW}, 1, 's') || json_deserialize_sql(
             json_serialize_sql(replace(regexp_extract(sql, {_OF_VIEW}, 2, 's'), '''''', ''''))) || ';'
     ELSE sql END
 """
-"""The text of a view with the query that its user wrote; see `fixed_names.py`."""
+"""This expression restores the user's original query in the text of a view. See `fixed_names.py`."""
 
 _INDEX_OIDS = 1 << 28
-"""The indexes of the catalog have so many OIDs, from this number on: above DuckDB's, and below those of pg_catalog."""
+"""This is both the start and the size of the OID range for catalog indexes: above DuckDB's, below pg_catalog's."""
 
 
 def _kept(field: str) -> str:
-    """Return SQL for a field of what `shown_keys.py` says of the table `h`. It is NULL for a table without keys."""
+    """Return SQL for a field of the `shown_keys.py` description of table `h`. It is NULL for a table without keys."""
     return field_sql("h.kept_keys", field)
 
 
@@ -156,7 +158,8 @@ _ALL_CONSTRAINTS = f"""
 def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
     """Return the queries of the lists that depend on the user's tables, by the names of their macros.
 
-    homes: `HOMES`, or a copy that several lists share. shards: a condition on `database_name` that all homes meet.
+    `homes` is `HOMES`, or a copy that several lists share. `shards` is a condition on `database_name` that all shards
+    in `homes` satisfy.
     """
     listed = partial(_of_tables, homes, shards)
     return {
@@ -233,10 +236,10 @@ FUNCTIONS = {
 
 
 def make(connection: duck.Connection) -> None:
-    """Make the schema and the macros. connection: of the gateway."""
+    """Create the schemas and the macros on a gateway connection."""
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
-    # One text, so that a thread that does it waits once, not for each, until those that run Python let it go on.
+    # Send one script, so that a background thread waits for the GIL once instead of once per statement.
     duck.execute(
         connection,
         ";".join([*schemas, shown_triggers.view_sql(()), *macros, _reader({}), row_counts_sql({})]),
@@ -244,23 +247,23 @@ def make(connection: duck.Connection) -> None:
 
 
 def show_settings(connection: duck.Connection, values: Mapping[str, str]) -> None:
-    """Let the macros that show settings show these values of duckraft's global ones; of others the defaults."""
+    """Recreate the settings macros with these values of duckraft's global settings, and defaults for the rest."""
     duck.execute(connection, _table_macro("duckdb_settings", _settings(values)))
     duck.execute(connection, _reader(values))
 
 
 def row_counts_sql(counts: Mapping[tuple[str, str], int]) -> str:
-    """The statement after which `duckdb_tables()` shows these sizes of distributed tables."""
+    """Return the statement that makes `duckdb_tables()` show these row counts for distributed tables."""
     rows = "".join(f", ({', '.join(map(quote_string, key))}, {count})" for key, count in counts.items())
     query = f"FROM (VALUES ('', '', 0){rows}) AS counts(folded_schema, folded_name, size)"
     return f"CREATE OR REPLACE MACRO {_ROW_COUNTS} AS TABLE {query}"
 
 
 def _table_macro(name: str, query: str) -> str:
-    """The macro of a list, whose query DuckDB binds when the list is read.
+    """Return the CREATE MACRO statement for a list, in a form that DuckDB binds only when the list is read.
 
-    It would else bind it when it makes the macro, which takes 20 ms for all of them at each opening. It does not where
-    the text depends on an argument. So there is one, which nobody gives, and by which nobody can choose another text.
+    Binding all macros at creation would add 20 ms to each open. DuckDB defers binding if the query text depends on an
+    argument, so the macro has a dummy argument, which cannot select any other text.
     """
     text = quote_string(with_full_names(query))
     if name == "duckdb_settings":
@@ -273,7 +276,7 @@ def _table_macro(name: str, query: str) -> str:
 
 
 def _settings_macro(text: str) -> str:
-    """As `_table_macro`, with the arguments by which DuckDB lists the settings that it otherwise hides."""
+    """Return a macro like `_table_macro`, with the arguments that make DuckDB list its hidden settings."""
     options = ("debug", "deprecated", "include_all")
     given = " || ', ' || ".join(
         f"'{name} := ' || CAST(CAST({name} AS BOOLEAN) AS VARCHAR)" for name in options

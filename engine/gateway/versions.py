@@ -1,10 +1,10 @@
-"""Which shards of the database have changed since they were last looked at.
+"""This module counts the writes to each shard, so that derived data such as statistics and plans can be validated.
 
-Whoever writes to shards says so for as long as it writes (`changing`), so that what was derived from their rows, such
-as statistics and the plans made with them, is known to be good or not. Who holds the write lock and has said nothing
-when giving it up counts as one that has changed every shard.
-Promises: if `changes` gives the same number before and after something was read, no change of that shard was committed
-in between. Safe for threads.
+A writer declares its shards for the duration of the write (`changing`). A thread that releases the write lock without
+having declared any is assumed to have changed every shard.
+
+If `changes` returns the same number before and after a read, no write to that shard has committed in between. All
+classes are thread-safe.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class _Told(threading.local):
 
 
 class ShardVersions:
-    """How often each shard of the database was changed, and which are being changed now."""
+    """This class tracks the write count of each database shard, and which shards are being written now."""
 
     def __init__(self) -> None:
         self._changes: Counter[int] = Counter()
@@ -36,24 +36,24 @@ class ShardVersions:
 
     @property
     def total(self) -> int:
-        """How many changes have ended."""
+        """Return the number of finished writes to any shard."""
         return self._total
 
     @property
     def token(self) -> str | None:
-        """No other state of any database has this text. It is None while a shard is being changed."""
+        """Return a string that is unique to this state of this database, or None while a shard is being written."""
         with self._lock:
             return None if any(self._writers.values()) else f"{self._nonce}.{self._total}"
 
     @property
     def is_changing(self) -> bool:
-        """Whether a change of a shard has begun, and not ended."""
+        """Return whether a write to any shard is in progress."""
         with self._lock:
             return any(self._writers.values())
 
     @contextmanager
     def changing(self, numbers: Iterable[int]) -> Iterator[None]:
-        """For as long as these shards of the database are written to, commit or rollback included."""
+        """Mark these database shards as being written during the block, which must include the commit or rollback."""
         changed = list(numbers)
         with self._lock:
             for number in changed:
@@ -70,27 +70,27 @@ class ShardVersions:
 
     @property
     def told(self) -> int:
-        """How often this thread has said which shards are changing."""
+        """Return how often the calling thread has entered `changing`."""
         return self._told.count
 
     def all_changed(self) -> None:
-        """Nobody knows which shards were changed."""
+        """Count a write to every shard, because the affected shards are unknown."""
         with self._lock:
             self._of_all += 1
             self._total += 1
 
     def changes(self, number: int) -> int | None:
-        """How often a shard was changed; None while it is being changed."""
+        """Return the write count of a shard, or None while it is being written."""
         with self._lock:
             return None if self._writers[number] else self._changes[number] + self._of_all
 
     def unchanged(self, known: Iterable[tuple[int, int]]) -> bool:
-        """Whether each of these (shard, number of changes) still holds."""
+        """Return whether all these (shard, write count) pairs are still current."""
         return all(self.changes(number) == changes for number, changes in known)
 
 
 class Changes:
-    """How often something other than rows was changed. Any number of threads may be inside the block that does it."""
+    """This context manager counts changes to something other than rows. Any number of threads may be inside it."""
 
     def __init__(self) -> None:
         self._begun = self._ended = 0
@@ -98,7 +98,7 @@ class Changes:
 
     @property
     def count(self) -> int | None:
-        """The same number at two moments only if no change was under way in between; None while one is."""
+        """Return the number of changes, or None during one. Equal counts mean that none happened in between."""
         with self._lock:
             return self._ended if self._ended == self._begun else None
 
@@ -112,12 +112,12 @@ class Changes:
 
 
 class WriteLock(CancellableLock):
-    """The lock that everybody holds who changes data or definitions. One thread may take it several times."""
+    """This is the gateway's reentrant write lock, which serializes changes to the schema and the catalog."""
 
     def __init__(self, versions: ShardVersions) -> None:
         super().__init__()
         self.turns = Changes()
-        """How often it was held."""
+        """This counts how often the lock has been held."""
         self._versions = versions
         self._depth = 0
         self._told = 0
@@ -125,7 +125,7 @@ class WriteLock(CancellableLock):
 
     @property
     def is_mine(self) -> bool:
-        """Whether the calling thread holds the lock."""
+        """Return whether the calling thread holds the lock."""
         return self._holder == threading.get_ident()
 
     def __enter__(self) -> None:

@@ -1,7 +1,7 @@
-"""What DuckDB finds at the gateway of the catalog: a view for each table, and the user's own views, macros and types.
+"""This module creates the catalog's objects at the gateway: a view per table, and user views, macros and types.
 
-A definition may name what is not there yet, or no more. It waits then, and is tried again whenever something was shown.
-Leaves to others: sequences (`sequence_blocks.py`), when to show what.
+A definition that references a missing object waits, and is retried whenever other objects are created.
+`sequence_blocks.py` handles sequences, and the callers decide when to create what.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ log = logger("duckraft.recovery")
 def make_definition(
     connection: duck.Connection, names: KnownNames, known: Mentioning, comments: Iterable[Comment]
 ) -> None:
-    """Make what is not there, with those of the comments that are about it. Raises errors.Error."""
+    """Create an object that does not exist yet, and apply the comments that refer to it. Raises errors.Error."""
     for sql in fixed(connection, names, known):
         duck.execute(connection, sql)
     for comment in comments:
@@ -42,26 +42,26 @@ def make_definition(
 
 
 class GatewayViews:
-    """Those of one database. Used by whoever holds the gateway's write lock, as its connection `instance` is."""
+    """This class manages a database's gateway views. It uses `instance`, so callers must hold the write lock."""
 
     def __init__(self, instance: duck.Connection, catalogs: Catalogs) -> None:
         self._instance = instance
         self._catalogs = catalogs
         self._waiting: list[Mentioning] = []
         self._hidden: list[Table] = []
-        """Tables that have a column which calls what is not there."""
+        """These tables have no view yet, because a column calls a missing function."""
         self._over_groups: dict[tuple[str, str], GroupedTable] = {}
         self._triggers: list[Trigger] = []
 
     def show_all(self, tables: Sequence[Table]) -> None:
-        """Make the views of tables when the database opens: one that cannot be read waits, and keeps no other away."""
+        """Create the table views at startup. An unreadable table is deferred, and does not block the others."""
         self._hidden = self._show_readable(tables)
         for table in self._hidden:
             log.warning('table "%s" cannot be read: a column calls a macro that was dropped', table.name)
         self.make_definitions()
 
     def _show_readable(self, tables: Sequence[Table]) -> list[Table]:
-        """Make the views of tables. Returns those for which a function is missing."""
+        """Create the views of tables, and return the tables that failed because a function is missing."""
         hidden = []
         for table, text in self._with_texts(tables):
             try:
@@ -73,7 +73,7 @@ class GatewayViews:
         return hidden
 
     def show(self, *tables: Table) -> None:
-        """Make or renew the views of tables, and what was waiting for them."""
+        """Create or replace the views of tables, and retry the waiting definitions."""
         for table, text in self._with_texts(tables):
             self._show(table, text)
         self.make_definitions()
@@ -83,7 +83,10 @@ class GatewayViews:
         return [(table, texts.get(table.key)) for table in tables]
 
     def _show(self, table: Table, text: str | None) -> None:
-        """Use one transaction, so that no list shows the table without its keys. Closing rolls it back."""
+        """Create a table's views in one transaction, so that no list shows the table without its keys.
+
+        If that fails, closing the connection rolls the transaction back.
+        """
         statements = [*view_sql(table), *self._keys_sql(table, text)]
         try:
             with closing(duck.cursor(self._instance)) as connection:
@@ -104,7 +107,7 @@ class GatewayViews:
         ]
 
     def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:
-        """Make or renew what shows tables whose rows are in groups of nodes."""
+        """Create or replace the stub tables and views of distributed tables."""
         for one in tables:
             stub_tables.make(self._instance, one)
             for sql in self._keys_sql(one.table):
@@ -112,44 +115,44 @@ class GatewayViews:
             self._over_groups[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
-        """Whether the catalog in force has a table over groups that is about to be shown. Any thread may ask."""
+        """Return whether a distributed table's stub lags behind the current catalog. Any thread may call this."""
         one, shown = self._catalogs.in_force.grouped.get(key), self._over_groups.get(key)
         if one is None or one is shown:
             return False
         return shown is None or (one.table.version, one.made_by) != (shown.table.version, shown.made_by)
 
     def hide_over_groups(self, one: GroupedTable) -> None:
-        """Take away what shows such a table."""
+        """Drop the stub table and the views of a distributed table."""
         self._over_groups.pop(one.table.key, None)
         self.hide(one.table)
         stub_tables.drop(self._instance, one.table)
 
     def show_since(self, version: int) -> None:
-        """Renew the views of all tables that have changed since the catalog of this version."""
+        """Recreate the views of all tables that have changed since this catalog version."""
         catalog = self._catalogs.in_force
         self.show_over_groups(one for one in catalog.grouped.values() if one.table.version > version)
         self.show(*(table for table in catalog.ready_tables() if table.version > version))
 
     def publish(self, catalog: Catalog) -> None:
-        """Put a catalog in force, and renew the views of the tables that it changes. Raises errors.Error."""
+        """Make a catalog current, and recreate the views of the tables that it changes. Raises errors.Error."""
         before = self._catalogs.in_force.version
         self._catalogs.publish(catalog)
         self.show_since(before)
 
     def hide(self, table: Table) -> None:
-        """Take the views of a table away."""
+        """Drop the views of a table."""
         self._hidden = [other for other in self._hidden if other.key != table.key]
         for name in (table.name, rows_name(table)):
             view = f"{HOME}.{quote_identifier(table.schema)}.{quote_identifier(name)}"
             duck.execute(self._instance, f"DROP VIEW IF EXISTS {view}")
 
     def await_definitions(self, definitions: Iterable[Definition]) -> None:
-        """Make these definitions now or, where a table that they name is missing, when it comes back."""
+        """Create these definitions now, or as soon as the objects that they reference exist."""
         self._waiting += mentioning(self._instance, (one for one in definitions if one.kind != TRIGGER))
         self.make_definitions()
 
     def make_definitions(self) -> None:
-        """Make those definitions that are waiting and can be made. They may name each other in any order."""
+        """Create all waiting definitions that have become valid. They may reference each other in any order."""
         self._hidden = self._show_readable(self._hidden)
         self.show_triggers()
         if not self._waiting:
@@ -161,21 +164,21 @@ class GatewayViews:
             self._waiting = [known for known in self._waiting if not self._make(known, names)]
 
     def show_triggers(self) -> None:
-        """Have `duckdb_triggers()` list those of the catalog in force."""
+        """Update `duckdb_triggers()` to list the triggers of the current catalog."""
         triggers = triggers_of(self._catalogs.in_force)
         if triggers != self._triggers:
             duck.execute(self._instance, shown_triggers.view_sql(triggers))
             self._triggers = triggers
 
     def forget_waiting(self, key: tuple[str, str, str]) -> bool:
-        """Whether the definition of this key was waiting; it no longer does."""
+        """Remove a definition from the waiting list, and return whether it was there."""
         count = len(self._waiting)
         self._waiting = [known for known in self._waiting if known.definition.key != key]
         return len(self._waiting) < count
 
     def _make(self, known: Mentioning, names: KnownNames) -> bool:
-        """Make a definition, with its comments: whether that was possible."""
-        # Should DuckDB take it only as it was written, that is better than a database without it.
+        """Try to create a definition with its comments, and return whether that succeeded."""
+        # If DuckDB accepts only the original, unqualified text, that is better than losing the object.
         for text in (known, replace(known, places=(), mentions=())):
             with suppress(Error):
                 make_definition(self._instance, names, text, self._catalogs.in_force.comments)

@@ -1,7 +1,7 @@
-"""Builds the tables of incremental views, compacts their deltas, and drops those that no view needs.
+"""This module builds the tables of incremental views, compacts their deltas, and drops obsolete tables.
 
-All of it runs ordinary statements, in a superuser's session on the primary. Functions raise errors.Error.
-Promises: each step can be interrupted, repeated, or run by two sessions at once. Writers wait only for the DDL.
+It runs ordinary statements in a superuser's session on the primary. Each step can be interrupted, repeated, or run by
+two sessions at once. Writers wait only for the DDL. All functions raise errors.Error.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _BATCH_IDS = 100_000
 
 
 def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
-    """Compact a view's tables, build those that are missing, and return how many deltas that has removed."""
+    """Compact a view's tables, build the missing ones, and return the number of deltas removed."""
     views = gateway.shared(IncrementalViews)
     count = sum(_compact(gateway, session, one) for one in views.get(key).cores if one.version is not None)
     for slot in [one.slot for one in views.get(key).cores]:
@@ -55,12 +55,15 @@ def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) ->
 
 
 def is_built(gateway: Gateway, key: Key) -> bool:
-    """Whether `maintain` needs no DDL."""
+    """Return whether all tables of a view exist, so that `maintain` needs no DDL."""
     return gateway.shared(IncrementalViews).get(key).is_built
 
 
 def obsolete_tables(gateway: Gateway) -> list[Table]:
-    """The state and delta tables that no view needs. Deltas come first: without them, no state is ever valid again."""
+    """Return the state and delta tables that no view needs.
+
+    Delta tables come first, because a state can never become valid again once they are dropped.
+    """
     catalog, needed = gateway.catalog, set[str]()
     for view in gateway.shared(IncrementalViews).all().values():
         for storage in view.cores:
@@ -76,15 +79,16 @@ def drop(session: PrimarySession, tables: Sequence[Table]) -> None:
 
 
 def placement(gateway: Gateway, beside: Table) -> str:
-    """Return the clause for a table with one shard in each database that has a part of another."""
+    """Return the sharding clause for a table with one shard in each database that stores part of the given table."""
     if (grouped := gateway.catalog.grouped.get(beside.key)) is None:
         return f"SHARD BY EVENLY SHARDS 1{' ON ALL NODES' * (gateway.groups is not None)}"
-    # Every copy of a reference table gets each write, so one of them captures.
+    # Every copy of a reference table receives each write, so only one copy captures it.
     groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
     return f"SHARD BY EVENLY SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
 
 
 def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
+    """Apply the settings under which a core is computed to the session."""
     with gateway.asking(about_rows=False) as connection:
         defaults = storage.relevant(settings.deviating(connection))
     if defaults != storage.settings:
@@ -105,14 +109,14 @@ def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> in
     _take_settings(gateway, session, before)
     if not gateway.has_schema(SCHEMA):
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
-    # Creating a delta table waits for the open writers wherever it is. All later ones capture their rows.
+    # Creating a delta table waits for the open writers in its databases. All later writers capture their rows.
     for source in before.core.sources:
         # Deltas are short-lived, and choosing a compression for them would take a third of their insertion.
         listed = [*_declared(DELTA_COLUMNS, "rle"), *_declared(source.columns, "uncompressed")]
         _create(gateway, session, before.deltas[source.table.key], listed, source.table)
     storage = _missing(gateway, key, slot)
     if storage is None or storage.deltas != before.deltas:
-        return _build(gateway, session, key, slot)  # DDL has come in between.
+        return _build(gateway, session, key, slot)  # Concurrent DDL has intervened.
     tables = [one.table for one in storage.core.sources]
     largest = max(tables, key=lambda table: (table.is_distributed, not table.is_reference))
     columns = _declared([Column("id", "BIGINT"), *storage.core.columns])
@@ -150,15 +154,15 @@ def _create(
 
 
 def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole: bool) -> int:
-    """Move the deltas of one snapshot into a state table; how many. is_whole: compute all its groups from the tables.
+    """Fold the deltas of one snapshot into a state table, and return their number.
 
-    One query reads all that is needed. Deltas are then deleted by id, since writers go on appending without a lock.
-    The ids of state rows are negative, and those of deltas are not.
+    With `is_whole`, all groups are recomputed from the base tables. One query reads all that is needed. Deltas are then
+    deleted by id, since writers keep appending without a lock. State rows have negative ids, and deltas do not.
     """
     session.execute("BEGIN ISOLATION LEVEL READ COMMITTED")
     try:
         count = _move_deltas(session, storage.merge(name), is_whole=is_whole)
-    except (DataError, ProgrammingError):  # The caller may go on after these.
+    except (DataError, ProgrammingError):  # The caller may continue after these errors.
         session.execute("ROLLBACK")
         raise
     session.execute("COMMIT")

@@ -1,6 +1,6 @@
-"""What the checks of all kinds of statements share.
+"""This module provides the helpers that the privilege checks of all statement kinds share.
 
-Leaves to others: what names mean (`object_checks.py`), which kinds there are (`kinds.py`).
+`object_checks.py` resolves names, and `kinds.py` selects the check for each kind.
 """
 
 from __future__ import annotations
@@ -22,9 +22,9 @@ if TYPE_CHECKING:
 
 
 class Checker:
-    """Checks one statement, and those inside it.
+    """A `Checker` checks the privileges for one statement and the statements nested in it.
 
-    connection: for questions. check_statement: checks a statement inside of another.
+    `connection` is used for parsing and catalog queries. `check_statement` checks a nested statement.
     """
 
     def __init__(
@@ -57,7 +57,7 @@ class Checker:
         )
 
     def inner(self, sql: str) -> None:
-        """Check a statement inside of another."""
+        """Check a nested statement."""
         self._check_statement(self.context, self.principal, Statement(sql), self.judge.trace)
 
     def query(self, sql: str) -> None:
@@ -70,7 +70,7 @@ class Checker:
             self.judge.check(uses_of_expressions(self.connection, text))
 
     def words(self, sql: str) -> None:
-        """Check a definition by its words: no queries in it, and no calls that are not permitted."""
+        """Check DDL by its tokens: it must contain no query and no forbidden function call."""
         if (calls := calls_in_definition(sql)) is None:
             raise unreadable()
         for name, constant in calls:
@@ -83,10 +83,10 @@ def temporary_view_texts(context: Context, name: str) -> list[str]:
         context.connections.gateway,
         "SELECT view_name, sql FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
     )
-    # DuckDB's `lower` folds other letters than Python's: what is not found would not be looked into.
+    # Compare in Python: DuckDB's `lower` folds different letters, and a missed view would go unchecked.
     return [str(sql) for known, sql in rows if str(known).lower() == name.lower()]
 
 
 def in_database(name: Name) -> Name:
-    """A name where a temporary table of the session is never meant."""
+    """Qualify a bare name with `main`, for contexts in which it never means a temporary table."""
     return name if len(name) > 1 else ("main", *name)

@@ -16,9 +16,10 @@ _SOURCES = ("from_table", "table", "table_ref", "using_clauses")
 
 
 class ColumnSearch:
-    """It searches trees of DuckDB's parser. All names are in lowercase.
+    """A `ColumnSearch` looks for hidden columns in DuckDB's syntax trees. All names are lowercase.
 
-    table: its name without a schema. macro_trees: gives the bodies of a macro, which may use its caller's columns.
+    `table` is the table's unqualified name. `macro_trees` returns the bodies of a macro, which may use its caller's
+    columns.
     """
 
     def __init__(
@@ -31,9 +32,10 @@ class ColumnSearch:
         self._macros: set[tuple[str, frozenset[str], bool]] = set()
 
     def finds(self, part: Any, aliases: frozenset[str] = frozenset(), *, is_direct: bool = False) -> bool:
-        """Return whether a hidden column may be read.
+        """Return whether a subtree may read a hidden column.
 
-        aliases: the table's names in scope. is_direct: it is in the innermost FROM, so that `*` includes it.
+        `aliases` are the table's names in scope. `is_direct` means that the table is in the innermost FROM, so that `*`
+        includes it.
         """
         if isinstance(part, list):
             return any(self.finds(item, aliases, is_direct=is_direct) for item in part)
@@ -108,6 +110,6 @@ def _relations(part: Any) -> Iterator[_Node]:
 
 
 def _is_by_all(modifier: _Node) -> bool:
-    """Return whether it is ORDER BY ALL, which DuckDB parses as a star that has no place in the text."""
+    """Return whether a modifier is ORDER BY ALL, which DuckDB parses as a star without a source location."""
     keys = [one["expression"] for one in modifier.get("orders") or ()]
     return len(keys) == 1 and keys[0].get("class") == "STAR" and keys[0].get("query_location_length") == 0

@@ -1,4 +1,4 @@
-"""CREATE, ALTER, DROP, COMMENT: the right to define, and owning what is changed."""
+"""This module checks CREATE, ALTER, DROP and COMMENT, which need `Right.DEFINE` or ownership of the object."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ OBJECT_KINDS = {
     "TYPE": ("TYPE",),
     "SCHEMA": ("SCHEMA",),
 }
-"""The kinds under which the catalog keeps what is called so in a statement."""
+"""This maps the object keyword of a statement to the kinds under which the catalog stores such objects."""
 
 
 def create_table(checker: Checker, statement: Statement) -> None:
@@ -55,14 +55,14 @@ def _folded(name: Name) -> Name:
 
 
 def _check_references(checker: Checker, sql: str, own: Name) -> None:
-    """Refuse foreign keys to tables to which the user may have none. own: the table that gets them."""
+    """Require REFERENCES on each table that a foreign key references, except on `own`, the referencing table."""
     for name, _ in referenced_tables(sql):
         if _folded(name) != _folded(own):
             checker.judge.check_relation(in_database(name), TableRight.REFERENCES)
 
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
-    """Refuse a macro in what a table keeps: whoever uses the table later would call what the macro is by then."""
+    """Reject macros in a table definition: later users of the table would call whatever has replaced the macro."""
     macros = {one.name.lower() for one in checker.context.gateway.catalog.definitions if one.kind == "MACRO"}
     for name in calls_and_operators(sql):
         if name.lower() in macros:
@@ -108,7 +108,7 @@ def create_definition(checker: Checker, statement: Statement) -> None:
 
 
 def _check_hides_none(checker: Checker, name: Name) -> None:
-    """Refuse a macro that would run in everybody's statements, in the place of a function of DuckDB's."""
+    """Reject a macro that would override a built-in DuckDB function in the statements of all users."""
     native = native_names()
     target = checker.judge.target("MACRO", name)
     if target is not None and target[1] == "main" and target[2] in native.scalars | native.tables:
@@ -120,10 +120,10 @@ def _check_hides_none(checker: Checker, name: Name) -> None:
 
 
 def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
-    """Refuse a macro with something in it that its maker may not do.
+    """Reject a macro whose body needs privileges that its creator lacks.
 
-    Whoever calls one is judged as well. But that comes before the statement runs, and in the place of the macro that it
-    has judged another one could be by then.
+    Callers are checked as well, but the macro could be replaced between that check and the execution of their
+    statement.
     """
     with checker.context.gateway.write_lock:
         duck.begin(checker.connection)
@@ -135,10 +135,11 @@ def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
 
 
 def of_owner(checker: Checker, statement: Statement) -> None:
-    """ALTER, DROP, COMMENT, CREATE INDEX: for the owner."""
+    """Check ALTER, DROP, COMMENT or CREATE INDEX, which only the object's owner may run."""
     sql = statement.text
     kind = statement.target_kind
-    if statement.kind is StatementKind.DROP and statement.has_comma:  # Only the first would be checked.
+    # Only the first object would be checked.
+    if statement.kind is StatementKind.DROP and statement.has_comma:
         raise ProgrammingError(
             "DROP supports only one object at a time",
             sqlstate="42501",
@@ -162,7 +163,7 @@ def of_owner(checker: Checker, statement: Statement) -> None:
 
 
 def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
-    """The error for an ALTER, DROP or COMMENT of a kind of object that has no owner, or does not exist here."""
+    """Return the error for ALTER, DROP or COMMENT on a kind of object that has no owner or is not supported."""
     verb = statement.verb
     what = f"{'COMMENT ON' if verb == 'COMMENT' else verb} {kind}"
     try:

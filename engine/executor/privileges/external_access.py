@@ -1,8 +1,8 @@
-"""Whether a statement that reads or changes rows reaches beyond them: to files, secrets and functions that do.
+"""This module detects whether a query or write accesses anything outside the database, such as files or secrets.
 
-Promises: it is told by what the statement uses, through views and macros, not by its first words. What DuckDB's parser
-does not tell is looked for among the words.
-Leaves to others: whether somebody may (`object_checks.py`), statements whose kind tells it (`permission.py`).
+It examines what the statement uses, also through views and macros, rather than its leading keywords. If DuckDB's parser
+cannot report that, it searches the tokens. `object_checks.py` decides whether the access is permitted, and
+`permission.py` handles statements whose kind already implies external access.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ _Ask = Callable[[duck.Connection, str], Uses]
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE})
 _OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
 _FILE = re.compile(r"[^\w$ ]|^(?:csv|tsv|json|jsonl|ndjson|parquet|db|duckdb|gz|zst|xlsx)$", re.IGNORECASE)
-"""What a part of a name has that DuckDB takes for a file's."""
+"""This matches a name part that makes DuckDB treat the name as a file path."""
 _SECRET_SETTING = re.compile("secret|password|token|key|credential", re.IGNORECASE)
 _BEFORE_RELATIONS = frozenset({"FROM", "JOIN", "PIVOT", "UNPIVOT", "SUMMARIZE", "DESCRIBE", "TABLE", "USING"})
 _MACROS = (
@@ -50,18 +50,18 @@ _TEMPORARY_VIEWS = (
 
 
 def reaches_out(context: Context, statement: Statement) -> bool:
-    """Whether the one statement in `sql`, of a kind that has a query or expressions, uses more than the database."""
+    """Return whether a single statement that has a query or expressions uses anything outside the database."""
     try:
         with context.gateway.asking(about_rows=False) as connection:
             reach = _Reach(context, connection)
             return any(reach.has(ask(connection, text)) for ask, text in _parts(statement))
     except Error as error:
-        # One that is wrong reaches nothing.
+        # An invalid statement accesses nothing.
         return error.sqlstate == "42501" and _names_files(statement.text)
 
 
 def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
-    """The queries and expressions in a statement, and how to ask what each uses."""
+    """Yield the queries and expressions of a statement, each with the function that finds what it uses."""
     sql = statement.text
     match statement.kind:
         case StatementKind.QUERY | StatementKind.ROW_LOCKS | StatementKind.ADVISORY:
@@ -89,13 +89,13 @@ def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
             if parsed.assigns and "(" in parsed.value_sql:
                 yield uses_of_expressions, parsed.value_sql
         case _:
-            # EXECUTE, CREATE TYPE: only in parentheses there is more than a name.
+            # EXECUTE and CREATE TYPE can have expressions only in parentheses.
             if enclosed := first_parentheses(sql):
                 yield uses_of_expressions, enclosed
 
 
 def _names_files(sql: str) -> bool:
-    """Whether a name or a text stands where a relation does and looks like a file's, or a function reads some."""
+    """Return whether the tokens include a file-reading function, or a file-like name in the position of a relation."""
     lexemes = significant(sql)
     for before, lexeme in pairwise(lexemes):
         is_name = lexeme.kind in (Kind.STRING, Kind.QUOTED)
@@ -111,7 +111,7 @@ def _names_files(sql: str) -> bool:
 
 
 class _Reach:
-    """Looks into what a statement uses. Each view and macro is looked into once."""
+    """This class searches what a statement uses for external access. It visits each view and macro once."""
 
     def __init__(self, context: Context, connection: duck.Connection) -> None:
         self._context = context
@@ -119,7 +119,7 @@ class _Reach:
         self._seen: set[str] = set()
 
     def has(self, uses: Uses) -> bool:
-        """Whether something that is used is outside, or leads there."""
+        """Return whether any relation or call in `uses` leads outside the database."""
         names = uses.reads | {tuple(path) for _, *path in uses.shown if path}
         return any(map(self._is_file, names)) or any(map(self._leads_out, uses.calls))
 

@@ -1,4 +1,4 @@
-"""Which check is for which kind of statement."""
+"""This module maps each statement kind to its privilege check."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _FREE = frozenset(
         *(StatementKind.PARTITIONS, StatementKind.SUBSCRIBE, StatementKind.MATERIALIZED),
     }
 )
-"""What everybody may, or who runs it checks."""
+"""These kinds need no privilege, or are checked by their handlers."""
 
 _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.QUERY: queries_and_dml.query,
@@ -55,7 +55,7 @@ _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.LOCK: queries_and_dml.lock,
     StatementKind.ADMIN: settings.admin,
 }
-"""By kind. What is not here is for superusers: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
+"""Kinds that are neither here nor in `_FREE` need a superuser: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
 
 _LASTING = frozenset(
     {
@@ -66,15 +66,15 @@ _LASTING = frozenset(
         StatementKind.TRANSACTION,
     }
 )
-"""Kinds whose answers depend on the text and the catalog alone."""
+"""For these kinds, the outcome of the check depends only on the text and the catalog."""
 
 
 def check_statement(
     context: Context, principal: Principal, statement: Statement, trace: Trace | None
 ) -> bool:
-    """Raise ProgrammingError unless a principal may run a statement. trace: collects what it uses.
+    """Raise ProgrammingError unless a principal may run a statement. `trace` collects what the statement uses.
 
-    Returns whether the answer holds for every session and every statement of its shape.
+    Return whether the outcome is valid for every session and every statement of the same shape.
     """
     is_trigger = statement.object_kind == "TRIGGER"
     check = triggers.define_trigger if is_trigger else _CHECKS.get(statement.kind)
@@ -97,10 +97,10 @@ def check_statement(
 
 
 def _check_is_one(connection: duck.Connection, sql: str) -> None:
-    """Refuse a text in which DuckDB sees several statements; those that it parses for the check need no second look."""
+    """Reject a text that DuckDB parses as several statements. Kinds that it parses for their check do not need this."""
     try:
         statement = duck.parse(connection, sql)
     except Error:
-        return  # One of duckraft's own, or none.
+        return  # The statement is duckraft's own syntax, or invalid.
     if statement is None:
         raise unreadable()

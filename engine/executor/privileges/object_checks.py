@@ -1,9 +1,8 @@
-"""Whether somebody may use what a statement uses: relations by their names, functions by theirs, views and macros by
-what is in them.
+"""This module checks privileges on objects: relations and functions by name, views and macros by their bodies.
 
-Promises: a view is read with the rights of its owner, a macro with those of who calls it; inside a view it gets no more
-than its own owner has. A name that is no relation of the database may be a file's, and needs the right to read files.
-Leaves to others: what a statement uses (`uses.py`), which statements there are (`kinds.py`).
+A view runs with its owner's privileges, and a macro with its caller's. Inside a view, a macro is also limited to the
+privileges of its own owner. A name that is not a relation may be a file path, and needs the privilege to read files.
+`uses.py` finds what a statement uses, and `kinds.py` handles the statement kinds.
 """
 
 from __future__ import annotations
@@ -49,9 +48,9 @@ if TYPE_CHECKING:
 _HOMES = frozenset({"memory", "main", "system", "pg_catalog", "information_schema"})
 _STANDARD = frozenset({"pg_catalog", "information_schema", "duckraft_pg", "duckraft_information"})
 _OF_TABLES = ("_tables", "_indexes", "_sequences")
-"""How relations of PostgreSQL's statistics end that tell of tables, as pg_class does."""
+"""PostgreSQL's statistics relations with these suffixes only describe tables, as pg_class does."""
 _OF_SESSIONS = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
-"""How relations begin that tell what others do: PostgreSQL's, and those of ours that these are filled from."""
+"""Relations with these prefixes expose other sessions: PostgreSQL's relations, and their sources in duckraft."""
 _STANDARD_PLACES = [[schema] for schema in _STANDARD]
 _OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
 _OF_POLICIES = frozenset({TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE})
@@ -62,7 +61,7 @@ _FILE_TYPES = frozenset(
     {"csv", "tsv", "json", "jsonl", "ndjson", "parquet", "db", "duckdb", "gz", "zst"}
     | {"avro", "fgb", "geojson", "gpkg", "shp", "sqlite", "xlsx"}
 )
-"""What may stand behind the last dot of a name that DuckDB, or an extension, takes for a file's."""
+"""DuckDB or an extension treats a name with one of these extensions as a file path."""
 _MACROS = (
     "SELECT function_name, macro_definition, function_type, schema_name FROM system.main.duckdb_functions()"
     " WHERE database_name = 'memory' AND macro_definition IS NOT NULL"
@@ -70,11 +69,11 @@ _MACROS = (
 
 
 class Judge:
-    """Checks for one principal.
+    """This class checks the privileges of one principal on database objects.
 
-    temporaries: the folded names of its session's temporary tables and views. monitored: the right to read a system
-    table, by its name. view_texts: gives those of the session's temporary views of a name. lends: what is checked is
-    inside of a view of the principal's, which others read.
+    `temporaries` has the folded names of the session's temporary tables and views. `monitored` returns the privilege
+    needed to read a system table. `view_texts` returns the definitions of the temporary views with a given name.
+    `lends` means that the checked SQL is inside a view of the principal, which other roles read.
     """
 
     def __init__(
@@ -103,11 +102,11 @@ class Judge:
 
     @property
     def lends_files(self) -> bool:
-        """Whether a file is read by the right of a view's owner."""
+        """Return whether a file is read with the privileges of a view's owner."""
         return any(kind == "file" for _, kind, _ in self._seen)
 
     def check(self, uses: Uses) -> None:
-        """Raise ProgrammingError (42501) for what the principal may not use, or 42P01 for what is not there."""
+        """Raise ProgrammingError if the principal may not use an object (42501), or if it does not exist (42P01)."""
         for names, right in (
             (uses.reads, TableRight.SELECT),
             (uses.inserts, TableRight.INSERT),
@@ -126,7 +125,7 @@ class Judge:
             self._note_files(uses)
 
     def check_as(self, role: str, uses: Uses) -> None:
-        """Check the inside of a view that runs as a role, or for an empty name as the superusers."""
+        """Check the body of a view that runs as `role`. An empty name stands for a superuser."""
         if self._has_all(role):
             self._check_lent(uses)
         else:
@@ -137,20 +136,20 @@ class Judge:
         self.trace.ctes.update(map(str.lower, uses.ctes))
 
     def check_lasting(self, uses: Uses) -> None:
-        """As `check`, for a definition: it lasts when a table is gone that has a name like a file's."""
+        """Run `check` for a stored definition, which would read a file once a table with a file-like name is gone."""
         if any(map(_may_become_file, uses.reads)):
             self.require(Right.READ_FILES)
         self.check(uses)
 
     def require(self, right: Right) -> None:
-        """Raise ProgrammingError (42501) unless the principal has a right on the system."""
+        """Raise ProgrammingError (42501) unless the principal has a system privilege."""
         if not self._principal.may(right):
             raise denied(f"permission denied: privilege {right} is required", right)
 
     def owner(self, kind: str, name: Name, *, must_exist: bool = False, is_made: bool = False) -> None:
-        """Raise ProgrammingError (42501) unless the principal owns an object, if there is such a one.
+        """Raise ProgrammingError (42501) if an object exists and the principal does not own it.
 
-        is_made: it takes the place of one; otherwise a temporary table comes before one of the database.
+        `is_made` means that the statement replaces the object. Otherwise a temporary table hides a permanent one.
         """
         target = self.target(kind, name)
         is_hidden = self.is_temporary(name)
@@ -165,7 +164,7 @@ class Judge:
             raise missing(name)
 
     def is_temporary(self, name: Name) -> bool:
-        """Whether a name means a temporary table or view of the session, to DuckDB and to the planner alike."""
+        """Return whether both DuckDB and the planner resolve a name to a temporary table or view of the session."""
         if len(name) != 1 or folded_name(name[0]) not in self._temporaries:
             return False
         lower = name[0].lower()
@@ -174,7 +173,7 @@ class Judge:
         )
 
     def target(self, kind: str, name: Name) -> Object | None:
-        """The object of the database that a name means, or would mean; None if it is elsewhere."""
+        """Return the object that a name denotes, whether or not it exists, or None if it is in another database."""
         folded = tuple(part.lower() for part in name)
         if kind == "SCHEMA":
             return (kind, "main", folded[-1]) if len(folded) == 1 or folded[0] == "memory" else None
@@ -186,7 +185,7 @@ class Judge:
         return kind, schema.lower(), last.lower()
 
     def elsewhere(self, name: Name) -> None:
-        """A name in another database: the session's temporary ones are its own, attached ones are files."""
+        """Check a name in another database. `temp` belongs to the session, and attached databases count as files."""
         first = name[0].lower()
         if first.startswith("duckraft") and first != "duckraft":
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
@@ -195,7 +194,7 @@ class Judge:
             self.require(Right.WRITE_FILES)
 
     def check_relation(self, name: Name, right: TableRight, uses: Uses | None = None) -> None:
-        """Raise ProgrammingError unless the principal has a right on a relation, or on the columns that are used."""
+        """Raise ProgrammingError unless the principal has a privilege on a relation, or on the columns used."""
         if _may_become_file(name) and not self._has_relation(name):
             self._check_outside(name, right)
             return
@@ -208,7 +207,7 @@ class Judge:
         if len(name) == 2 and name[0].lower() == "main" and folded_name(name[1]) in self._temporaries:
             self._check_temporary(
                 folded_name(name[1])
-            )  # To DuckDB, "main" is the schema of temporary ones as well.
+            )  # In DuckDB, temporary objects are also in schema "main".
         if len(folded) == 1 and folded[0] == HANDED_IN:
             return
         if self._is_own_or_system(folded, right):
@@ -267,12 +266,12 @@ class Judge:
             )
 
     def _has_relation(self, name: Name) -> bool:
-        """Whether DuckDB finds a relation of this name for the session: otherwise it looks for a file."""
+        """Return whether DuckDB resolves a name to a relation for this session. Otherwise it looks for a file."""
         *qualifiers, last = map(folded_name, name)
         if qualifiers in ([], ["temp"], ["temp", "main"]) and last in self._temporaries:
             return True
         try:
-            # It knows the search path and how names compare, and never takes one for a file's.
+            # This function follows DuckDB's search path and name comparison, and never takes a name for a file.
             duck.execute(
                 self._connection,
                 "SELECT 1 FROM system.main.pragma_table_info($1)",
@@ -285,7 +284,7 @@ class Judge:
         return True
 
     def _is_own_or_system(self, folded: Name, right: TableRight) -> bool:
-        """Whether a relation is temporary or one that describes the database, which then may be read."""
+        """Return whether a relation is temporary or a system relation, and if so, check the access to it."""
         *qualifiers, last = folded
         if qualifiers[:1] == ["temp"]:
             self._check_temporary(last)
@@ -323,7 +322,7 @@ class Judge:
                 self.check(uses_of_query(self._connection, query_of_view(text)))
 
     def _check_view(self, target: Object) -> None:
-        """What a view reads is read with its owner's rights; superusers have all."""
+        """If the target is a view, check its body with the privileges of the role that it runs as."""
         catalog = self._gateway.catalog
         view = next((one for one in catalog.definitions if one.key == ("VIEW", *target[1:])), None)
         if view is None or not self._first("view", target):
@@ -341,7 +340,7 @@ class Judge:
             raise
 
     def uses_of_view(self, schema: str, sql: str) -> Uses:
-        """What the text of a view uses. Names without a schema mean what is in that of the view, if it is there."""
+        """Return what a view's definition uses. Unqualified names resolve to the view's schema if they exist there."""
         uses = uses_of_query(self._connection, query_of_view(sql))
         place, objects = schema.lower(), self._gateway.catalog.objects()
         if place != "main":
@@ -352,7 +351,10 @@ class Judge:
         return uses
 
     def _check_lent(self, uses: Uses) -> None:
-        """Inside a superuser's view: it lends no rights to views and macros of others, who may change them."""
+        """Check the body of a superuser's view.
+
+        Its privileges do not extend to the views and macros of other roles, who could change them.
+        """
         self._note_files(uses)
         self._note_names(uses)
         for name in uses.reads:
@@ -368,14 +370,14 @@ class Judge:
                     self._check_lent(inner)
 
     def _note_files(self, uses: Uses) -> None:
-        """Remember it if something inside of a view reads files."""
+        """Record the files that the body of a view reads."""
         names = (name for name in uses.reads if _may_become_file(name) and not self._has_relation(name))
         calls = (call.name for call in uses.calls if call.name[-1].lower() in READING_FILES)
         for name in (*names, *calls):
             self._first("file", name)
 
     def _judge_of(self, owner: str) -> Judge:
-        """One that checks the inside of a view with the rights of its owner."""
+        """Return a checker for the body of a view, with the privileges of its owner."""
         principal = RolePrincipal(self._gateway.catalog.access, owner)
         judge = Judge(
             self._gateway,
@@ -390,11 +392,11 @@ class Judge:
         return judge
 
     def _has_all(self, owner: str) -> bool:
-        """Whether an owner may everything: a superuser, or nobody."""
+        """Return whether an owner has all privileges, which is true of a superuser and of the empty name."""
         return not owner or self._gateway.catalog.access.is_superuser(owner)
 
     def _check_outside(self, name: Name, right: TableRight) -> None:
-        """A name that may be a file's, or that of a table in an attached one."""
+        """Check a name that may denote a file, or a table in an attached database."""
         first = name[0].lower()
         if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
@@ -428,7 +430,7 @@ class Judge:
         if not is_ours and not _HOMES.union(schemas).issuperset(qualifiers):
             self.require(Right.READ_FILES)
             self.require(Right.LOAD_EXTENSIONS)
-        # One of the same name as a function of DuckDB's may stand for either.
+        # If a macro has the name of a DuckDB function, the call may resolve to either.
         if (self._check_macro(last) or is_ours) and last not in known and last != READER:
             return
         if call.is_table:
@@ -444,9 +446,9 @@ class Judge:
             self._check_extension(last)
 
     def check_word(self, name: str, constant: str | None) -> None:
-        """Raise ProgrammingError for the name of a function that may not be called, wherever it stands.
+        """Raise ProgrammingError if a token names a function that may not be called, in whatever position.
 
-        constant: its first argument, if that is a text.
+        `constant` is the first argument if that is a string literal.
         """
         if name in self._native.tables and right_to_call(name) is not None:
             raise denied(f"permission denied for function {name}")
@@ -457,7 +459,7 @@ class Judge:
         self._check_macro(name)
 
     def is_table(self, name: Name) -> bool:
-        """Whether a name is that of a table of the database, or of one that is nowhere yet."""
+        """Return whether a name denotes an existing local table."""
         target = self.target(RELATION, name)
         return target is not None and target[1:] in self._gateway.catalog.tables
 
@@ -479,7 +481,7 @@ class Judge:
             raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
 
     def _check_extension(self, name: str) -> None:
-        """A function that DuckDB does not have by itself: one of an extension or of duckraft, or none."""
+        """Check a function that is not built into DuckDB: it is an extension's or duckraft's, or does not exist."""
         found = duck.rows(
             self._connection,
             "SELECT database_name, internal FROM system.main.duckdb_functions()"
@@ -487,7 +489,7 @@ class Judge:
             [name],
         )
         if any(database == "memory" and not internal for database, internal in found):
-            return  # Made by duckraft: the macros of users were looked at before.
+            return  # duckraft created this macro. User macros were checked earlier.
         if found:
             self.require(Right.LOAD_EXTENSIONS)
         elif not self._principal.may(Right.LOAD_EXTENSIONS):
@@ -500,12 +502,12 @@ class Judge:
             )
 
     def _check_macro(self, name: str) -> bool:
-        """Whether a name is that of a macro of a user's; what is in it is checked."""
+        """Return whether a name denotes a user's macro, and if so, check its bodies."""
         if not self._gateway.has_macro(name):
             return False
         if not self._first("macro", name):
             return True
-        # Made before the session's temporary tables, it may mean others by their names.
+        # The macro may predate the session's temporary tables, and mean other tables by the same names.
         temporaries, self._temporaries = self._temporaries, frozenset()
         try:
             for uses, owner in self._macros(name):
@@ -518,12 +520,12 @@ class Judge:
         return True
 
     def check_new_macro(self, name: str) -> None:
-        """Raise ProgrammingError for what is in a macro that was made on the connection alone. name: folded."""
+        """Check the body of a macro that exists only on this connection. `name` is folded. Raises ProgrammingError."""
         for uses, _ in self._bodies(name):
             self.check_lasting(uses)
 
     def _macros(self, name: str) -> list[tuple[Uses, str]]:
-        """What the macros of a name use, and who owns each."""
+        """Return the uses and the owner of each macro with this name."""
         return self._bodies(name) if self._gateway.has_macro(name) else []
 
     def _bodies(self, name: str) -> list[tuple[Uses, str]]:
@@ -553,7 +555,7 @@ class Judge:
             self.elsewhere(found[0])
 
     def _first(self, kind: str, key: object) -> bool:
-        """Whether this is the first time that something is looked into for this principal; circles end here."""
+        """Mark an object as visited for this principal, and return whether it is new. This breaks cycles."""
         looked_into = (self._principal.name, kind, key)
         is_first = looked_into not in self._seen
         self._seen.add(looked_into)
@@ -561,13 +563,13 @@ class Judge:
 
 
 def _may_become_file(name: Name) -> bool:
-    """Whether a name means a file where there is no relation of that name, as in `FROM notes.csv`."""
-    ending = name[-1].lower().partition("?")[0]  # Behind it DuckDB expects what a URL asks for.
+    """Return whether a name denotes a file when no relation has that name, as in `FROM notes.csv`."""
+    ending = name[-1].lower().partition("?")[0]  # DuckDB treats the rest as a URL's query string.
     return any("." in part for part in name) or (len(name) > 1 and ending in _FILE_TYPES)
 
 
 def query_of_view(text: str) -> str:
-    """The query in a CREATE VIEW."""
+    """Return the query of a CREATE VIEW statement."""
     body = view_body(text)
     if body is None:
         raise unreadable()

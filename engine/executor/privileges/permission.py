@@ -1,10 +1,11 @@
-"""Whether a session may run a statement, told before any of it runs.
+"""This module decides whether a session may run a statement, before any part of it runs.
 
-Promises: the program that embeds the database and superusers pay one comparison. For all others every statement is
-looked into, on every road: what it reads, changes, calls and defines. What cannot be looked into is refused (42501).
-Rights are those of the catalog in force when the statement begins: a REVOKE holds for the next one. That a statement
-may run is remembered for its shape (the text but for numbers and compared values) and the version of the catalog.
-Leaves to others: what rights there are (`access`), what each kind of statement needs (`executor/privileges`).
+The embedding program and superusers pay one comparison. For all other clients, every statement is analyzed on every
+path, for what it reads, writes, calls and defines. A statement that cannot be analyzed is rejected (42501).
+
+Privileges come from the catalog as of the start of the statement, so a REVOKE applies to the next statement. A
+successful check is cached by the catalog version and the statement's shape (its text without numbers and compared
+values). The `access` package defines the privileges, and the other modules here define what each statement kind needs.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ if TYPE_CHECKING:
 _ODD_BLANKS = regex("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
 _QUOTED = regex(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
 _HARD_TO_QUOTE = regex(r"\\|--|/\*")
-"""Behind an escape or a comment it takes more to tell where a text ends."""
+"""After an escape or a comment, `_QUOTED` cannot determine where a string ends."""
 _DOLLAR_QUOTE = regex(r"\$(?!\d)")
 _KEY_VALUE = regex(r'(?s)key ".*"(?= does not exist| is still referenced)')
 _COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
@@ -54,8 +55,7 @@ _RECORDED = frozenset(
         StatementKind.COPY_FROM,
     }
 )
-"""Kinds of which the audit log has a line where a remote user sends them; those about roles and the archive
-it has from everybody."""
+"""These kinds are audited for remote users. Statements on roles and the archive are audited for all users."""
 _MAY_REACH_OUT = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
@@ -66,13 +66,13 @@ _MAY_REACH_OUT = ROW_WRITES | {
     StatementKind.SETTING,
     StatementKind.PREPARED,
 }
-"""Kinds of which it has one where they use files, secrets and the like."""
+"""These kinds are audited if they access files, secrets or the like."""
 _INSIDE = "\0inside"
-"""In the place of a user: what is remembered is that a shape of statements uses nothing but the database."""
+"""The permission cache records under this pseudo-user that a shape uses nothing outside the database."""
 
 
 def _are_in_texts(sql: str) -> bool:
-    """Whether all odd blanks are certainly in plain texts, and all dollars there or in parameters."""
+    """Return whether all Unicode spaces are certainly in plain strings, and all dollar signs there or in parameters."""
     if _HARD_TO_QUOTE.search(sql):
         return False
     rest = _QUOTED.sub(lambda found: "''" if found[0][0] == "'" else found[0], sql)
@@ -80,9 +80,9 @@ def _are_in_texts(sql: str) -> bool:
 
 
 def admit(context: Context, statement: Statement) -> None:
-    """Raise ProgrammingError unless the session's client may run a statement, which runs on its connections next.
+    """Raise ProgrammingError unless the client may run a statement, which is about to run on its connections.
 
-    DuckDB itself is kept from files while a statement runs that may not read any.
+    If the statement may not read files, file access is also blocked in DuckDB while it runs.
     """
     is_embedded = context.client.protocol == EMBEDDED
     if context.is_secured or (is_embedded and not context.client.role):
@@ -116,11 +116,11 @@ def check(context: Context, statement: Statement) -> None:
     if is_shared and permissions.knows(principal.identity, sql, catalog.version):
         return
     if "$" in sql and _ODD_BLANKS.search(sql) and not _are_in_texts(sql):
-        raise unreadable()  # Where there may be a dollar quote, DuckDB takes these blanks for letters.
+        raise unreadable()  # In a possible dollar quote, DuckDB treats these spaces as letters.
     shape = shape_of(sql)
     if is_shared and permissions.knows(principal.identity, shape, catalog.version):
         return
-    from .kinds import check_statement  # Late: the program that embeds the database is not asked.
+    from .kinds import check_statement  # Imported lazily: the embedding program is not checked.
 
     try:
         is_lasting = check_statement(context, principal, statement, None)
@@ -131,13 +131,16 @@ def check(context: Context, statement: Statement) -> None:
             )
         raise
     if is_lasting and is_shared:
-        # By its text as well: prepared statements come again and again with the same one.
+        # Cache the exact text as well, because prepared statements repeat it.
         permissions.learn(principal.identity, shape, catalog.version)
         permissions.learn(principal.identity, sql, catalog.version)
 
 
 def _needs_no_privilege(statement: Statement, *, has_role: bool) -> bool:
-    """A pool sends these for each request, and a session that has lost its role needs them to return to its user."""
+    """Return whether a statement is exempt: SET or RESET of a security setting, or ROLLBACK under a role.
+
+    A pool sends these for each request, and a session that has lost its role needs them to return to its user.
+    """
     if statement.verb in ("SET", "RESET") and statement.kind is StatementKind.SETTING:
         parsed = statement.configuration
         return is_security_setting(parsed.name) and len(parsed.value) < 2
@@ -170,7 +173,7 @@ def hide_values(context: Context, error: IntegrityError) -> None:
 
 
 def may_read_files(context: Context) -> bool:
-    """Whether the session's client has the right to, whatever its statement reads."""
+    """Return whether the session's client has the privilege to read files, regardless of its current statement."""
     client = context.client
     if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
         return True
@@ -179,7 +182,7 @@ def may_read_files(context: Context) -> bool:
 
 @contextmanager
 def owning(context: Context, statement: Statement) -> Iterator[None]:
-    """Whatever the block makes that was not there belongs to the session's user."""
+    """Make the session's user the owner of any object that the block creates."""
     user = context.client.current_user or NO_USER
     if statement.kind not in CREATE_OBJECT or statement.is_temporary:
         yield
@@ -193,7 +196,7 @@ def owning(context: Context, statement: Statement) -> Iterator[None]:
 
 @contextmanager
 def auditing(context: Context, statement: Statement) -> Iterator[None]:
-    """What the block does, and how it ends, is a line of the audit log, where the statement is worth one."""
+    """Write the statement and the block's outcome to the audit log, if the statement is subject to auditing."""
     is_remote = context.client.protocol != EMBEDDED
     is_grave = statement.kind is StatementKind.ACCESS or (
         statement.kind is StatementKind.ADMIN and statement.object_kind == "ARCHIVE"
@@ -213,7 +216,7 @@ def auditing(context: Context, statement: Statement) -> Iterator[None]:
 
 
 def _is_recorded(context: Context, statement: Statement) -> bool:
-    """Whether a statement of a remote user is worth a line: what it uses is more than its session and the rows."""
+    """Return whether to audit a remote user's statement, because it uses more than its session and table rows."""
     if statement.kind in _RECORDED:
         return True
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
@@ -225,12 +228,12 @@ def _is_recorded(context: Context, statement: Statement) -> bool:
     if statement.kind is StatementKind.QUERY and statement.verb == "CREATE":
         return True  # CREATE SECRET
     if statement.verb == "PREPARE":
-        return False  # Its EXECUTE has a line.
+        return False  # Its EXECUTE is audited instead.
     return not _stays_inside(context, statement)
 
 
 def _reaches_other_sessions(parsed: Configuration) -> bool:
-    """Whether a SET, PRAGMA and the like is of more than the session."""
+    """Return whether a SET, PRAGMA or similar statement affects more than its session."""
     verb, scope, name = parsed.verb, parsed.scope, parsed.name
     is_global = scope == "GLOBAL" or (name in SESSION_SETTINGS and SESSION_SETTINGS[name].is_global)
     is_own = (
@@ -240,7 +243,7 @@ def _reaches_other_sessions(parsed: Configuration) -> bool:
 
 
 def _stays_inside(context: Context, statement: Statement) -> bool:
-    """Whether a statement uses nothing but the database. That is remembered, as permissions are."""
+    """Return whether a statement uses nothing outside the database. A yes is cached like a permission."""
     sql = statement.text
     permissions, version = context.gateway.permissions, context.gateway.catalog.version
     is_shared = not context.temporaries and not context.has_own_macros
@@ -251,7 +254,7 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
     shape = shape_of(sql)
     if is_shared and permissions.knows(_INSIDE, shape, version):
         return True
-    from .external_access import reaches_out  # Late: the program that embeds the database is not asked.
+    from .external_access import reaches_out  # Imported lazily: the embedding program is not checked.
 
     if reaches_out(context, statement.in_words(sql)):
         return False
@@ -270,13 +273,13 @@ def _principal(context: Context) -> Principal:
 
 
 def shape_of(sql: str) -> str:
-    """The text without numbers, and compared or inserted values: they name nothing. Else every byte counts."""
+    """Return the tokens with numbers and compared or inserted strings masked, since these cannot name objects."""
     pieces: list[str] = []
     before, lexemes = "", scan(sql)
     inserted = _inserted_values(lexemes)
-    is_listed = False  # Among the constants of an IN (…).
+    is_listed = False  # This is true within the constants of an IN list.
     for at, lexeme in enumerate(lexemes):
-        # As in 'ids'.nextval(), where a comment may come before the dot.
+        # A string may be a receiver, as in 'ids'.nextval(), and a comment may precede the dot.
         is_argument = any(one.text == "." or one.kind is Kind.COMMENT for one in lexemes[at + 1 : at + 2])
         is_plain = lexeme.kind is Kind.STRING and lexeme.text.startswith("'") and not is_argument
         is_value = lexeme.kind is Kind.NUMBER or (
@@ -291,7 +294,7 @@ def shape_of(sql: str) -> str:
 
 
 def _inserted_values(lexemes: Sequence[Lexeme]) -> set[int]:
-    """In INSERT … VALUES, the positions of the lexemes that are a whole value of a row, but for a cast."""
+    """Return the positions of the lexemes in INSERT … VALUES that form a whole value, apart from a cast."""
     found: set[int] = set()
     depth, are_rows = 0, False
     for at, lexeme in enumerate(lexemes if lexemes and lexemes[0].upper == "INSERT" else ()):

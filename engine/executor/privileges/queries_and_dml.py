@@ -1,4 +1,4 @@
-"""Statements that read and change data: what DuckDB's parser tells of them is checked."""
+"""This module checks the privileges for queries and DML, based on what DuckDB's parser reports about them."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def truncate(checker: Checker, statement: Statement) -> None:
 def merge(checker: Checker, statement: Statement) -> None:
     parts = statement.change
     if parts is None:
-        duck.parse(checker.connection, statement.text)  # A syntax error is reported as one.
+        duck.parse(checker.connection, statement.text)  # Raise the syntax error, if any.
         raise unreadable()
     checker.judge.trace.returns_rows = parts.returning is not None
     checker.judge.check(uses_of_merge(checker.connection, parts))
@@ -82,7 +82,7 @@ def copy_to(checker: Checker, statement: Statement) -> None:
     sql = statement.text
     checker.judge.require(Right.WRITE_FILES)
     if (parts := statement.copy_to) is None:
-        duck.parse(checker.connection, sql)  # A syntax error is reported as one.
+        duck.parse(checker.connection, sql)  # Raise the syntax error, if any.
         raise unreadable()
     if parts.table:
         checker.query(parts.query)
@@ -96,11 +96,11 @@ def prepared(checker: Checker, statement: Statement) -> None:
     if statement.verb == "PREPARE":
         checker.inner(command.body)
     if statement.verb == "EXECUTE" and (known := checker.context.prepared.get(command.key)):
-        checker.inner(known.sql)  # EXPLAIN would not come by here again with what it runs.
+        checker.inner(known.sql)  # Under EXPLAIN, the prepared statement would not be checked again.
     if len(rest := list(command.arguments)) > 1:
         if rest[0].text != "(" or matching_parenthesis(rest, 0) != len(rest) - 1:
             raise unreadable()
-        # The arguments may have names: `EXECUTE q(a := 1)`, as those of a function.
+        # The arguments may be named like those of a function: `EXECUTE q(a := 1)`.
         checker.query(f"SELECT row{command.body}\n")
 
 

@@ -1,7 +1,4 @@
-"""The errors for what somebody may not do, and for what is not there.
-
-Promises: each says what would have to be granted.
-"""
+"""This module builds the errors for missing privileges and tables. A denial says what would have to be granted."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ from .uses import Name
 
 
 def denied(message: str, right: Right | None = None, hint: str = "") -> ProgrammingError:
-    """That something may not be done. right: what would have to be granted."""
+    """Return a permission error (42501). `right` is the system privilege that would have to be granted."""
     grant = "Ask a superuser to do this."
     if right is not None:
         grant = f"Use GRANT {right} ON SYSTEM TO … to grant the privilege."
@@ -22,7 +19,7 @@ def denied(message: str, right: Right | None = None, hint: str = "") -> Programm
 
 
 def denied_on(name: Name, right: TableRight) -> ProgrammingError:
-    """That a table may not be used so."""
+    """Return the error (42501) for a missing privilege on a table."""
     shown = ".".join(name)
     return ProgrammingError(
         f"permission denied for table {shown}",
@@ -32,7 +29,7 @@ def denied_on(name: Name, right: TableRight) -> ProgrammingError:
 
 
 def missing(name: Name) -> ProgrammingError:
-    """That there is no such table."""
+    """Return the error (42P01) for a table that does not exist."""
     shown = ".".join(name)
     return ProgrammingError(
         f"Table with name {shown} does not exist!",

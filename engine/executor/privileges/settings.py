@@ -1,4 +1,4 @@
-"""Settings, pragmas, extensions, and what is for those who operate the database."""
+"""This module checks the privileges for settings, pragmas, extensions and administrative commands."""
 
 from __future__ import annotations
 
@@ -67,12 +67,12 @@ def operate(checker: Checker, statement: Statement) -> None:
 
 
 def _resharding(checker: Checker, request: Request) -> None:
-    """Owners may change the layout of their tables, and steer its task. Who takes others along must OPERATE."""
+    """Check a resharding request. Owners may reshard their tables and control the task; cascading needs OPERATE."""
     catalog = checker.context.gateway.catalog
     for expression in request.expressions:
         checker.expressions(expression)
     if request.verb is Verb.STEP or checker.principal.may(Right.OPERATE):
-        return  # Who serves a step looks at that.
+        return  # A step is checked by its handler.
     task = catalog.resharding.task(request.numbers[0]) if request.verb in OF_TASKS else None
     if task is None and (request.verb not in OF_ALTER or request.cascades):
         checker.judge.require(Right.OPERATE)
@@ -99,9 +99,10 @@ def admin(checker: Checker, statement: Statement) -> None:
         if "name" in names and not _is_usual_name(names["name"], names["table"]):
             checker.judge.require(
                 Right.DEFINE
-            )  # A new name can hide another, of a file or of another schema.
+            )  # A new name can hide a file, or a name in another schema.
 
 
 def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
+    """Return whether a restored table is named `<table>_before`, optionally numbered, in the same schema."""
     is_beside = len(name) == 1 or name[:-1] == table[:-1]
     return is_beside and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"

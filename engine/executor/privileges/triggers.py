@@ -1,7 +1,7 @@
-"""Triggers: who may make one, and with whose rights its body runs.
+"""This module checks the privileges to create a trigger and to run its body.
 
-Promises: a body does what the trigger's owner may at the moment when it fires, whoever's statement that is. Nothing
-temporary of that session takes the place of what the body names.
+A body runs with the privileges that the trigger's owner has when it fires, regardless of whose statement fires it. No
+temporary object of that session can take the place of an object that the body names.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _TEMPORARY = """
 
 
 def define_trigger(checker: Checker, statement: Statement) -> None:
-    """CREATE TRIGGER and DROP TRIGGER: for the owner of the table, who may do what the body does."""
+    """Check CREATE TRIGGER or DROP TRIGGER. The user must own the table, and have the privileges for a new body."""
     found = statement.trigger_head
     if found is None:
         raise unreadable()
@@ -48,10 +48,10 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
         raise unreadable()
     target = None if judge.is_temporary(table) else judge.target(RELATION, table)
     if target is None:
-        # DuckDB would fire it, and nobody could ask then whether its owner still may.
+        # DuckDB would fire this trigger itself, so its owner's privileges could not be checked at that time.
         raise denied("must be superuser to manage triggers on temporary tables or in other databases")
     judge.require(Right.DEFINE)
-    if statement.or_replace:  # Its owner stays, whose rights the new body would have.
+    if statement.or_replace:  # The trigger keeps its owner, whose privileges the new body would get.
         judge.owner(TRIGGER, (target[1], kept_name(name, target[2])), is_made=True)
     judge.check_lasting(_uses(checker.connection, parts))
 
@@ -64,7 +64,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     owner = catalog.access.owners.get(trigger.definition.key, "")
     if not owner or catalog.access.is_superuser(owner):
         return
-    text = f"\0{trigger.definition.sql}"  # As no statement begins.
+    text = f"\0{trigger.definition.sql}"  # No statement begins with NUL, so this cache key is distinct.
     principal = RolePrincipal(catalog.access, owner)
     if gateway.permissions.knows(principal.identity, text, catalog.version):
         return
@@ -72,7 +72,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
         judge = Judge(gateway, connection, native_names(), principal, lambda _: Right.MONITOR, lends=True)
         try:
             judge.check_relation(trigger.table[1:], TableRight.SELECT)
-            judge.trace.protected.clear()  # The rows of the change itself have passed the policies.
+            judge.trace.protected.clear()  # The rows of the firing write have already passed the policies.
             judge.check(_uses(connection, trigger.parts))
         except ProgrammingError as error:
             error.detail = f'A trigger runs with the privileges of its owner, "{owner}".'
@@ -86,7 +86,7 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 
 
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
-    """What a body uses besides the rows of the change that fires it."""
+    """Return what a trigger's body uses, apart from the rows of the write that fires it."""
     body = parts.body_over("SELECT 1", "SELECT 1")
     merged = parse_change(body) if Statement(body).kind is StatementKind.MERGE else None
     return uses_of_change(connection, body) if merged is None else uses_of_merge(connection, merged)

@@ -1,8 +1,7 @@
-"""What a statement reads, changes and calls, told by DuckDB's own parser.
+"""This module uses DuckDB's own parser to find what a statement reads, writes and calls.
 
-Promises: nothing is run or bound. What the parser does not tell in a form that is known here is a ProgrammingError
-(42501): nothing is taken for harmless because it was not understood.
-Leaves to others: what the names mean, and who may use them (`object_checks.py`).
+Nothing is run or bound. Parser output in an unknown form raises ProgrammingError (42501), so nothing passes as harmless
+because it was not understood. `object_checks.py` resolves the names and checks the privileges.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from ...storage import duck
 from ...types import quote_identifier
 
 Name = tuple[str, ...]
-"""A qualified name, as it is written."""
+"""A `Name` has the parts of a qualified name as they were written."""
 
 _NODES = frozenset(
     {
@@ -42,7 +41,10 @@ _SERIALIZE = "SELECT system.main.json_serialize_sql($1)"
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call of a function. constants: its arguments that are texts; None for others. is_table: it stands in a FROM."""
+    """A `Call` describes a function call.
+
+    `constants` has each argument that is a string literal, and None for any other. `is_table` marks a call in FROM.
+    """
 
     name: Name
     constants: tuple[str | None, ...]
@@ -51,7 +53,7 @@ class Call:
 
 @dataclass(slots=True)
 class Uses:
-    """What statements use. shown: what SHOW and DESCRIBE without a query name."""
+    """This lists the objects that a statement uses. `shown` has the targets of SHOW and DESCRIBE without a query."""
 
     reads: set[Name] = field(default_factory=set)
     inserts: set[Name] = field(default_factory=set)
@@ -69,11 +71,11 @@ class Uses:
 
 @dataclass(slots=True)
 class Trace:
-    """It collects what a statement of a role uses, also through views and macros, while its privileges are checked."""
+    """A `Trace` collects what a role's statement uses, also through views and macros, during its privilege check."""
 
     role: str
     relations: set[tuple[str, Object, TableRight]] = field(default_factory=set)
-    """Each comes with the role as which it is used."""
+    """Each relation is listed with the role as which it is used, and the privilege needed."""
     protected: set[Object] = field(default_factory=set)
     """The policies of these tables apply."""
     inspected: set[Object] = field(default_factory=set)
@@ -84,9 +86,9 @@ class Trace:
 
 
 def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Uses:
-    """What a query uses. Raises ProgrammingError for a wrong or unknown one.
+    """Return what a query uses. Raises ProgrammingError if it is invalid or cannot be analyzed.
 
-    before: how many characters of the text stand before what the user wrote.
+    `before` is the number of characters that precede the user's own text.
     """
     uses = Uses(trees=_parsed(connection, sql, before))
     _walk(uses.trees, frozenset(), uses)
@@ -94,23 +96,23 @@ def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Use
 
 
 def uses_of_change(connection: duck.Connection, sql: str) -> Uses:
-    """What an INSERT, UPDATE, DELETE or TRUNCATE uses."""
-    # DuckDB's parser gives changes only inside of queries.
+    """Return what an INSERT, UPDATE, DELETE or TRUNCATE uses."""
+    # DuckDB serializes DML only inside a query.
     return uses_of_query(connection, f"{_BEFORE_CHANGE}{sql}\n) SELECT 1", len(_BEFORE_CHANGE))
 
 
 def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
-    """What a list of expressions uses."""
+    """Return what a list of expressions uses."""
     return uses_of_query(connection, f"SELECT\n{sql}\n")
 
 
 def uses_of_merge(connection: duck.Connection, parts: ChangeParts) -> Uses:
-    """What a MERGE uses, asked as queries of its pieces."""
+    """Return what a MERGE uses, by analyzing queries built from its clauses."""
     source = "" if parts.source is None else parts.source.text
     looked_at: list[Piece | None] = [parts.condition, parts.returning]
     for clause in parts.clauses:
         looked_at += [clause.condition, clause.message, *clause.values]
-    # A text in brackets of its own cannot be more than the expression that it must be.
+    # Parenthesize each piece, so that it cannot parse as more than an expression.
     expressions = ", ".join(
         f"(\n{piece.text}\n)" for piece in looked_at[:1] + looked_at[2:] if piece is not None
     )
@@ -158,7 +160,7 @@ def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
 
 
 def unreadable() -> ProgrammingError:
-    """That a statement cannot be looked into."""
+    """Return the error (42501) for a statement that cannot be analyzed."""
     return ProgrammingError(
         "only superusers can run this statement because the objects that it uses cannot be determined",
         sqlstate="42501",
@@ -168,7 +170,7 @@ def unreadable() -> ProgrammingError:
 
 
 def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
-    """Go through a part of the tree. tables: the folded names of the common table expressions that it sees."""
+    """Add what a subtree uses to `uses`. `tables` has the folded names of the CTEs in scope."""
     if isinstance(value, list):
         for item in value:
             _walk(item, tables, uses)
@@ -242,9 +244,9 @@ def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
 
 
 def _looks_at_rows(part: Any, new: str = "") -> bool:
-    """Whether a part of a change names columns of the rows that are there: an error's text can tell what is in them.
+    """Return whether part of a write references columns of existing rows, whose values an error message could leak.
 
-    new: the table whose columns are those of the rows that come.
+    `new` is the name that qualifies the columns of the incoming rows.
     """
     if isinstance(part, list):
         return any(_looks_at_rows(item, new) for item in part)

@@ -1,4 +1,4 @@
-"""Query execution: binding fragments to their shards, and streaming the results.
+"""This package executes queries: it binds fragments to their shards, and streams the results.
 
 - `streamed_binding.py` binds fragments through per-shard connections. If a plan has several, they are materialized
   first, because DuckDB estimates a stream at one row when it orders joins.
@@ -6,8 +6,8 @@
   snapshots at a marker in the Raft log (`replica_snapshots.py`). This costs 40 to 50 ms, so only large queries with
   small results are spread automatically.
 - `memory.py`: each union branch has its own in-memory state in the sort, join or aggregation above it. If the plan
-  predicts a memory shortage (`memory_estimate.py`), or the query has run out of memory, each table is read through a
-  *funnel*: a temporary view that merges all shards into one stream, at the cost of a copy and of join filters.
+  predicts a memory shortage (`memory_estimate.py`), or the query has run out of memory, each table is read by a
+  *single-stream scan*: a temporary view that merges all shards, at the cost of a copy and of join filters.
 - `result_cache.py` serves the result cache. An entry records the versions that its shards had before the query began,
   so writers need not invalidate it. `cacheable.py` admits only an allowlist of query constructs. Rows are copied as
   they pass to the reader (`gateway/results/answers.py`), so large results still stream.

@@ -1,9 +1,8 @@
-"""Which queries have an answer that is decided by their text, parameters and settings, and by the rows of tables.
+"""This module finds the queries whose result depends only on their text, parameters, settings and table rows.
 
-Promises: only what is known passes. DuckDB's own parser tells what a text is made of, and each part must be on a list
-here; so must those of the views, macros and generated columns that it uses. What is said of a text holds for all that
-differ from it in literals only.
-Leaves to others: what a session has of its own, such as temporary tables (`result_cache.py`).
+Every node of DuckDB's syntax tree must be on an allowlist, also in the views, macros and generated columns that the
+query uses. The outcome is valid for all texts that differ only in literals. `result_cache.py` handles session state
+such as temporary tables.
 """
 
 from __future__ import annotations
@@ -45,18 +44,18 @@ _OTHER_PARTS = frozenset(
 _NO_COLUMN = re.compile(
     r"current_(?:catalog|database|date|role|schema|time|timestamp|user)|(?:session_)?user|localtime(?:stamp)?|rowid"
 )
-"""Words that the parser takes for columns, and that need not be any. A checkpoint gives rows other numbers."""
+"""The parser treats these words as columns, although they may not be. A checkpoint can change rowids."""
 _ZONED_TIME = re.compile(r"(?i)\btimetz\b|\btime with time zone\b")
-"""A time without a day gets the offset that its zone has today."""
+"""A time without a date gets its zone's current offset."""
 _OPERATOR = re.compile(r"\W+(?:__postfix)?")
 
 
 @dataclass(frozen=True, slots=True)
 class Reads:
-    """What a query depends on.
+    """This lists what the result of a query depends on.
 
-    names: of its tables and views, folded. parameters: their names or numbers, folded. why_not: if its answer cannot be
-    kept.
+    `names` has the folded names of its tables and views, and `parameters` the folded names or numbers of its
+    parameters. `why_not` is the reason why the result cannot be cached, or empty.
     """
 
     tables: tuple[Table, ...] = ()
@@ -66,16 +65,19 @@ class Reads:
 
     @property
     def is_distributed(self) -> bool:
-        """Whether its tables are. They are all of one kind."""
+        """Return whether the tables are distributed. They are either all local or all distributed."""
         return self.tables[0].is_distributed
 
 
 class _UnknownError(Exception):
-    """A part is on no list."""
+    """The query has a construct that is not on the allowlist."""
 
 
 def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_foreign: bool) -> Reads:
-    """Those of a statement. has_foreign: whether other databases may be attached. Raises errors.Error."""
+    """Return the dependencies of a statement. Raises errors.Error.
+
+    `has_foreign` means that other databases may be attached.
+    """
     walk = _Walk(connection, catalog, has_foreign)
     try:
         walk.text(sql, "main")
@@ -99,7 +101,7 @@ def _is_steady(function: str) -> bool:
 
 
 class _Walk:
-    """Through a text and all that it uses. Its methods raise _UnknownError."""
+    """This class walks a query and every definition that it uses. Its methods raise `_UnknownError`."""
 
     def __init__(self, connection: duck.Connection, catalog: Catalog, has_foreign: bool) -> None:
         self.tables: dict[tuple[str, str], Table] = {}
@@ -111,14 +113,14 @@ class _Walk:
         self._seen: set[tuple[str, str, str]] = set()
 
     def text(self, sql: str, schema: str) -> None:
-        """schema: where its names are looked for, besides `main`."""
+        """Walk a query whose unqualified names resolve in `schema` or in `main`."""
         tree = duck.syntax_tree(self._connection, sql)
         if tree["error"] or len(tree["statements"]) != 1:
             raise _UnknownError("it is not a plain query")
         self._part(tree["statements"][0], frozenset(), sql.encode(), schema)
 
     def definition(self, known: Definition) -> None:
-        """A view or a macro."""
+        """Walk the bodies of a view or macro."""
         if known.key in self._seen:
             return
         self._seen.add(known.key)
@@ -172,7 +174,7 @@ class _Walk:
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
         *before, name = tuple(map(folded, name_in(part))) or ("",)
         kind = "MACRO TABLE" if is_source else "MACRO"
-        # Those of all schemas: what stands before the name may be its first argument.
+        # Include the macros of all schemas, because the qualifier may actually be the first argument.
         macros = [known for known in self._catalog.definitions if (known.kind, known.key[2]) == (kind, name)]
         for macro in macros:
             self.definition(macro)
@@ -203,7 +205,7 @@ class _Walk:
 
 
 def _schemas(before: list[str], schema: str) -> set[str]:
-    """The schemas of this database that a name may mean. before: its parts but the last. schema: that of its text."""
+    """Return the schemas that a name with the qualifiers `before` may refer to, in a text that belongs to `schema`."""
     if before[:1] == [HOME]:
         return {".".join(before[1:])} if before[1:] else {"main", HOME}
     return {".".join(before)} if before else {schema, "main"}

@@ -1,7 +1,7 @@
-"""The true numbers of rows that a plan was chosen by, where running it tells them anyway.
+"""This module reports actual row counts for the estimates that a plan was chosen by.
 
-Promises: nothing is run, profiled or read for it. Only whole counts are taken, never those of rows that were left.
-Leaves to others: what is made of them (`planner/estimates.py`).
+It uses only counts that execution yields anyway, and runs, profiles and reads nothing extra. Counts of partly read
+results are ignored. `planner/estimates.py` applies the feedback.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def learn_from_run(context: Context, plan: Plan, result: Result) -> Result:
-    """Learn from a plan that has just been started, and from its result once that is read. Returns this."""
+    """Arrange for a plan that has just started to report its row count once that is known. Return `result`."""
     execution = context.execution
     estimate, measure = plan.estimate, execution.measure
     if estimate is None:

@@ -1,6 +1,7 @@
-"""A bounded channel: several threads put, one or several take, and anybody may end it. Its items are not None.
+"""This module provides a bounded channel with several producers and consumers, any of which may close it.
 
-Promises: never holds more than `capacity` items; nobody waits for a channel that was closed; no polling.
+A channel never holds more than `capacity` items, which must not be None. Closing it wakes all waiters, and nothing
+polls.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ T = TypeVar("T")
 
 
 class Channel(Generic[T]):
-    """Items from a number of senders to whoever iterates. senders: how many will say that they are done."""
+    """A `Channel` passes items between threads. It ends after `senders` producers have called `done`."""
 
     def __init__(self, capacity: int, senders: int) -> None:
         self._capacity = capacity
@@ -24,7 +25,7 @@ class Channel(Generic[T]):
         self._changed = threading.Condition()
 
     def put(self, item: T) -> bool:
-        """Add an item, waiting while the channel is full. False if it is closed: nothing more is wanted."""
+        """Add an item, waiting while the channel is full. Return False if the channel is closed."""
         with self._changed:
             self._changed.wait_for(lambda: self._closed or len(self._items) < self._capacity)
             if self._closed:
@@ -34,13 +35,13 @@ class Channel(Generic[T]):
             return True
 
     def done(self) -> None:
-        """One of the senders puts no more."""
+        """Record that one sender has finished."""
         with self._changed:
             self._senders -= 1
             self._changed.notify_all()
 
     def close(self) -> None:
-        """End the channel at once; items that nobody has taken are gone."""
+        """Close the channel immediately, and discard its queued items."""
         with self._changed:
             self._closed = True
             self._items.clear()
@@ -48,12 +49,12 @@ class Channel(Generic[T]):
 
     @property
     def has_ended(self) -> bool:
-        """Whether there will be no more items."""
+        """Return whether the channel will deliver no more items."""
         with self._changed:
             return not self._items and (self._closed or not self._senders)
 
     def take(self, timeout_s: float | None = None) -> T | None:
-        """The next item; None if none comes in time, or ever."""
+        """Return the next item, or None on a timeout or at the end of the channel."""
         with self._changed:
             self._changed.wait_for(lambda: self._closed or self._items or not self._senders, timeout_s)
             if not self._items:

@@ -1,7 +1,7 @@
-"""What the rows of fragments look like: DuckDB is asked, or has been for this session and this plan.
+"""This module obtains the row schemas of fragments from DuckDB, and caches them per session and plan.
 
-Promises: bounded. What is remembered goes with its plan, which holds for one catalog and the same types of parameters,
-and with any change of a setting.
+The cache is bounded, and is cleared when any setting changes. Each entry belongs to one plan, which is valid for one
+catalog and one set of parameter types.
 """
 
 from __future__ import annotations
@@ -26,9 +26,10 @@ _PLANS = 64
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """That of a fragment. schema: of its rows as they leave their shard; None if Arrow cannot carry them.
+    """This describes the rows of a fragment.
 
-    leaving, arrived: the select lists at both ends (`gateway/connections/transport.py`).
+    `schema` is their Arrow schema as they leave the shard, or None if Arrow cannot carry them. `leaving` and `arrived`
+    are the select lists of the sender and the receiver (`gateway/connections/transport.py`).
     """
 
     columns: tuple[Column, ...]
@@ -38,15 +39,16 @@ class Form:
 
 
 Forms = dict[str, Form]
-"""Those of one plan, by the names of its fragments."""
+"""This maps the names of one plan's fragments to their schemas."""
 
 
 def form_of(
     fragment: Fragment, connection: duck.Connection, text: str, parameters: Parameters, *, is_remote: bool
 ) -> Form:
-    """That of a fragment, by a text with its columns. Nothing is run. Raises errors.Error.
+    """Describe a fragment by binding `text`, a query with the same columns. Nothing is run. Raises errors.Error.
 
-    is_remote: whether its rows have to travel, so that it is worth asking DuckDB for the types of their states.
+    `is_remote` means that the rows must cross the network, so it is worth asking DuckDB for the types of their
+    aggregate states.
     """
     used = parameters_in(text, parameters)
     columns = tuple(
@@ -63,15 +65,15 @@ def form_of(
 
 
 class KnownForms:
-    """Those of the plans that one session has run."""
+    """This class caches the fragment schemas of the plans that one session has run."""
 
     def __init__(self) -> None:
         self._settings_version = -1
         self._known: BoundedCache[int, tuple[Plan, Forms]] = BoundedCache(_PLANS)
-        """By the identity of the plan, which is kept so that no other gets it."""
+        """The key is the plan's `id`. The entry references the plan, so that the id cannot be reused."""
 
     def of(self, plan: Plan, settings_version: int) -> Forms:
-        """Those that are known of a plan; who finds out more adds them."""
+        """Return the cached fragment schemas of a plan, to which the caller may add more."""
         if settings_version != self._settings_version:
             self._settings_version, self._known = settings_version, BoundedCache(_PLANS)
         return self._known.setdefault(id(plan), (plan, {}))[1]

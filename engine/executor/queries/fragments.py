@@ -1,7 +1,7 @@
-"""Runs the fragments of a distributed query in a group, with less work than a user's statement needs.
+"""This module runs the fragments of a distributed query in a group, with less overhead than a user's statement.
 
-The coordinator has checked and planned them, and says so by hints (`engine/node_requests.py`). They take the path of
-any statement where the transaction has written or memory is short.
+The coordinator has already checked and planned them, which it signals with hints (`engine/node_requests.py`). They take
+the general statement path if the transaction has written or memory is short.
 """
 
 from __future__ import annotations
@@ -38,16 +38,18 @@ _QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE
 
 _NAME = '(?:"[^"]*")+'
 _PROJECTION = regex(rf"\(SELECT (true|{_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
-"""Or a string or a name, which may contain the text of one. A bound plan has no other kind of quotes."""
+"""This also matches strings and quoted names, to skip projections inside them. A bound plan has no other quotes."""
 _UNCHANGED_ROWS = regex(rf'CREATE OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"')
 _BROADCAST_SHARE = 1 / 16
-"""Of its rows, what DuckDB is told that a broadcast has, so that it builds the hash table of a join from them.
+"""A broadcast reports this fraction of its row count, so that DuckDB makes it the build side of a hash join.
 
-It underrates a fact table behind a filtered dimension, and would hash that: TPC-DS query 7 then takes twice as long."""
+DuckDB underestimates a fact table joined to a filtered dimension, and would hash that instead. TPC-DS query 7 then
+takes twice as long.
+"""
 
 
 def recognized(context: Context, statement: Statement) -> Statement:
-    """The same statement, which need not be lexed to tell its kind if it is a fragment of a bound plan."""
+    """Return the statement, with its kind preset if it is a fragment of a bound plan, so that it needs no lexing."""
     sql = statement.written
     if not (hints := context.hints_for(sql)) & _OF_BOUND_PLAN:
         return statement
@@ -55,9 +57,9 @@ def recognized(context: Context, statement: Statement) -> Statement:
 
 
 def run_fragment(context: Context, sql: str) -> Result | None:
-    """Run a fragment of a bound plan on the session's snapshot; None if it needs the path of any statement.
+    """Run a fragment of a bound plan on the session's snapshot.
 
-    Raises errors.Error.
+    Return None if it must take the general statement path. Raises errors.Error.
     """
     if isinstance(context.request, LastScans):
         return _last_scans(context)
@@ -71,7 +73,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
     else:
         text = over_shards(with_rowids(context, sql) if NUMBERED in sql else sql, context.gateway.catalog)
     if Hint.MOVED_ROWS in hints:
-        # It goes with the snapshot. Tracking a temporary table would take four listings of the catalog.
+        # The table ends with the snapshot. Tracking it as a temporary table would take four catalog listings.
         ((count,),) = duck.rows(connection, text)
         return _created(count)
     if needs_funnels(context, sql):
@@ -90,9 +92,9 @@ def run_fragment(context: Context, sql: str) -> Result | None:
 
 
 def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Result | pa.RecordBatchReader:
-    """Keep the rows of a move in memory until the snapshot ends. If they need a table after all, they are returned.
+    """Buffer the rows of an exchange in memory until the snapshot ends.
 
-    Raises errors.Error.
+    If they must go into a table instead, return a reader of the rows. Raises errors.Error.
     """
     hints = context.hints_for(sql)
     if (
@@ -101,7 +103,7 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
         or not _enter_snapshot(context, sql)
     ):
         return rows
-    from ...storage.buffered import BufferedRows, RowBuffer  # Late: it needs Arrow.
+    from ...storage.buffered import BufferedRows, RowBuffer  # Imported lazily: it needs Arrow.
 
     transaction = context.connections.transactions.explicit
     if context.moved_rows is None or context.moved_rows[0] is not transaction:
@@ -116,9 +118,9 @@ def receive_rows(context: Context, sql: str, rows: pa.RecordBatchReader) -> Resu
 
 
 def over_shards(sql: str, catalog: Catalog) -> str:
-    """A bound fragment in which each `(SELECT "a", "b" FROM "schema"."table")` reads the table's shards directly.
+    """Rewrite each `(SELECT "a", "b" FROM "schema"."table")` in a bound fragment to read the shards directly.
 
-    Through the table's view DuckDB would bind every column of every shard, which takes longer than many fragments run.
+    Through the table's view, DuckDB would bind every column of every shard, which takes longer than many fragments run.
     """
 
     def expanded(found: re.Match[str]) -> str:
@@ -129,7 +131,7 @@ def over_shards(sql: str, catalog: Catalog) -> str:
 
 
 def _enter_snapshot(context: Context, sql: str) -> bool:
-    """Begin a statement if a coordinator's transaction reads a snapshot and has not written; whether it does."""
+    """Begin a statement and return True if the coordinator's transaction reads a snapshot and has not written."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
     if transaction is None or transaction.has_written:
@@ -143,7 +145,7 @@ def _enter_snapshot(context: Context, sql: str) -> bool:
 
 
 def _last_scans(context: Context) -> Result:
-    from .scan_counts import scans_answer  # Late: only EXPLAIN ANALYZE needs it.
+    from .scan_counts import scans_answer  # Imported lazily: only EXPLAIN ANALYZE needs it.
 
     rows = [(text,) for text in scans_answer(context.connections.gateway)]
     context.connections.keep_profile(is_wanted=False)

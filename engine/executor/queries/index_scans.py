@@ -1,4 +1,4 @@
-"""Queries that name few rows of a large table by a key or an index: these read only the key maps' candidates."""
+"""This module narrows a query that selects few rows of a large table by key or index to the key maps' candidates."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ _SCANNED = regex(r'(?i)\bfrom\s+(?:(?:"[^"]*"|\w+)\.)??(?:(?:"([^"]*)"|(\w+))\.)
 def run_narrowed(
     context: Context, sql: str, parameters: Parameters, shard: int | None, run: Callable[[str], Result]
 ) -> Result | None:
-    """Run a query over candidates, or return None if no key map helps. Raises errors.Error.
+    """Run a query over its candidate rows, or return None if no key map helps. Raises errors.Error.
 
-    shard: the only one that it reads, or None. run: starts a text, on a snapshot that it takes or that is held.
+    `shard` is the only shard that the query reads, or None. `run` starts an SQL text on a new or already held snapshot.
     """
     if context.connections.snapshots.overlay is not None or not _may_help(context, sql, shard):
         return None
@@ -64,7 +64,7 @@ def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
 
 
 def _candidates(context: Context, read: FilteredTable, parameters: Parameters, shard: int | None) -> str:
-    """Return a query for the rows of a table that may match, or nothing if it has to be scanned."""
+    """Return a query for the rows of a table that may match, or "" if the table has to be scanned."""
     transactions, table = context.connections.transactions, context.gateway.find_table(read.name)
     if table is None or read.name[-1].lower() in context.temporaries:
         return ""

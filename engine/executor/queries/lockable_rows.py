@@ -1,9 +1,10 @@
-"""SELECT … FOR UPDATE and FOR SHARE: which rows such a query may lock, and its text with their keys as more columns.
+"""This module finds the rows that SELECT … FOR UPDATE or FOR SHARE may lock, and adds their keys as extra columns.
 
-What is locked is the shard key of each row, as changes of single rows lock it; of a table without a shard key, and of
-a key that cannot be told exactly in Python, all rows on the shards. So nothing that changes a locked row gets past.
-Promises: what the user sees of the query, its order and its LIMIT are those of the text without the clause.
-Leaves to others: the clause itself (`parser/locking.py`), running the query and locking (`row_locks.py`).
+A row is locked by its shard key, as in single-row writes. If the table has no shard key, or Python cannot determine the
+key exactly, all of the table's rows on its shards are locked. No write to a locked row can therefore get through.
+
+The visible columns, the order and the LIMIT are those of the query without the clause. `parser/locking.py` parses the
+clause, and `row_locks.py` runs the query and takes the locks.
 """
 
 from __future__ import annotations
@@ -49,19 +50,19 @@ _EXACT = frozenset(
         "TIMESTAMP",
     }
 )
-"""Types whose values DuckDB's client gives as they are."""
+"""DuckDB's client returns values of these types without loss."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockTarget:
-    """One table of the FROM whose rows are locked. first: the index of its first key column in the query's rows."""
+    """A `LockTarget` is a table in FROM whose rows are locked. Its key starts at `first` among the extra columns."""
 
     table: Table
     lock: RowLock
     first: int
 
     def places(self, row: Sequence[Any]) -> list[tuple[int, tuple[Any, ...] | None]]:
-        """What to lock for a row: shards of the database, each with a key or, for None, all that it has."""
+        """Return the (shard, key) pairs to lock for a row. A key of None means all of the table's rows on the shard."""
         key = self._key(row)
         if key is not None:
             try:
@@ -73,7 +74,7 @@ class LockTarget:
         return [(shard, None) for shard in self.table.homes]
 
     def _key(self, row: Sequence[Any]) -> tuple[Any, ...] | None:
-        """The values of the shard key, of its types; None where they are not certain."""
+        """Return the row's shard key, coerced to the key's types, or None if it cannot be determined exactly."""
         columns = self.table.strategy.key
         if not columns or any(column.type not in _EXACT for column in columns):
             return None
@@ -88,11 +89,10 @@ class LockTarget:
 
 @dataclass(frozen=True, slots=True)
 class LockingQuery:
-    """A query that locks rows, ready to run.
+    """A `LockingQuery` is a row-locking query that is ready to run.
 
-    text: with the keys as more columns, `hidden` of them, at the end of each row. wanted: how many rows LIMIT and
-    OFFSET leave together, where rows may be skipped so that they must be counted here and not by DuckDB; None for
-    all. dropped: how many of these OFFSET drops.
+    `text` appends `hidden` key columns to each row. With SKIP LOCKED, duckraft must count the rows instead of DuckDB:
+    `wanted` is then LIMIT plus OFFSET, and `dropped` is OFFSET. If `wanted` is None, all rows are wanted.
     """
 
     text: Composed
@@ -103,7 +103,10 @@ class LockingQuery:
 
 
 def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Parameters) -> LockingQuery:
-    """Raises NotSupportedError for a query whose rows are not rows of tables, ProgrammingError for a wrong OF."""
+    """Rewrite a locking SELECT to also return the keys of its rows.
+
+    Raises NotSupportedError if its rows do not correspond to table rows, and ProgrammingError for an invalid OF list.
+    """
     from ...planner.analysis import analyse
 
     text = number_parameters(locking.sql)
@@ -153,7 +156,7 @@ def _check_shape(root: exp.Expr, lock: RowLock) -> None:
 
 
 def _locked(gateway: Gateway, analysis: Analysis, locks: Sequence[RowLock]) -> list[tuple[TableRef, RowLock]]:
-    """The tables of the FROM that are locked, each with the strongest clause that is about it."""
+    """Return the tables in FROM that are locked, each with the strongest clause that applies to it."""
     refs = analysis.refs_of(analysis.root)
     relations = _relations(analysis.root)
     found: dict[int, tuple[TableRef, RowLock]] = {}
@@ -180,7 +183,7 @@ def _locked(gateway: Gateway, analysis: Analysis, locks: Sequence[RowLock]) -> l
 
 
 def _relations(root: exp.Expr) -> dict[str, exp.Expr]:
-    """What the FROM reads, by the folded name that qualifies its columns."""
+    """Return the relations in FROM by their folded alias or name."""
     from_clause = root.args.get("from_")
     nodes = [from_clause.this] if from_clause is not None else []
     nodes += [join.this for join in root.args.get("joins") or []]
@@ -188,9 +191,9 @@ def _relations(root: exp.Expr) -> dict[str, exp.Expr]:
 
 
 def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: RowLock) -> None:
-    """Raise NotSupportedError unless a relation of the FROM that is not locked has no rows of tables of ours.
+    """Raise NotSupportedError if a relation in FROM that cannot be locked may contain rows of duckraft tables.
 
-    What common table expressions read is not locked, as in PostgreSQL.
+    As in PostgreSQL, the rows that common table expressions read are not locked.
     """
     from sqlglot import exp
 
@@ -199,7 +202,7 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
     if not isinstance(node, exp.Table):
         raise _refused("a subquery in FROM", lock)
     if not isinstance(node.this, exp.Identifier):
-        return  # A function.
+        return  # The relation is a table function.
     name = tuple(part.name for part in node.parts)
     with_clause = root.args.get("with_")
     common = {cte.alias.lower() for cte in with_clause.expressions} if with_clause is not None else set()
@@ -213,7 +216,7 @@ def _check_without_rows(gateway: Gateway, root: exp.Expr, node: exp.Expr, lock: 
 
 
 def _may_be_missing(root: exp.Expr, ref: TableRef) -> bool:
-    """Whether a join may make rows without a row of this table, or show none of its columns."""
+    """Return whether a table is on the nullable side of an outer join, or the right side of a semi or anti join."""
     joined = False
     from_clause = root.args.get("from_")
     if from_clause is not None and from_clause.this is ref.node:
@@ -230,7 +233,7 @@ def _may_be_missing(root: exp.Expr, ref: TableRef) -> bool:
 
 
 def _behind_list(reader: Reader, lock: RowLock) -> int:
-    """The index of the FROM that ends the list of columns."""
+    """Return the lexeme index of the FROM that ends the select list."""
     start = reader.find(0, "SELECT", "FROM")
     at = None if start is None or reader.word(start) == "FROM" else reader.find(start, "FROM")
     if at is None:
@@ -239,12 +242,12 @@ def _behind_list(reader: Reader, lock: RowLock) -> int:
 
 
 _WHOLE = frozenset({"INT", "INTEGER", "BIGINT", "SMALLINT", "INT2", "INT4", "INT8"})
-"""Types to which drivers cast a LIMIT."""
+"""Drivers cast a LIMIT to these types."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Limits:
-    """LIMIT and OFFSET as `LockingQuery` has them. spans: where they stand in the text."""
+    """This has LIMIT and OFFSET as defined in `LockingQuery`. `spans` are the positions of the clauses in the text."""
 
     wanted: int | None
     dropped: int
@@ -287,7 +290,7 @@ def _number(lexeme: Lexeme, parameters: Parameters, word: str, lock: RowLock) ->
 def _composed(
     text: str, reader: Reader, at: int, columns: Sequence[str], spans: Sequence[tuple[int, int]]
 ) -> Composed:
-    """The text with more columns before the lexeme at `at`, without these spans."""
+    """Return the text with `columns` inserted before the lexeme at index `at`, and with `spans` removed."""
     cut = reader.lexemes[at].start
     separator = "" if reader.symbol(at - 1) == "," else ", "
     named = [f"{column} AS duckraft_lock_{number}" for number, column in enumerate(columns)]

@@ -1,12 +1,13 @@
-"""Memory for sorts, joins and groupings over several shards.
+"""This module limits the memory of sorts, joins and aggregations over several shards.
 
-DuckDB gives each branch of a UNION ALL states of its own in the operator above it, and keeps those of the finished
-branches in memory: sorted runs, partitions of a join's rows. It decides whether to go to disk by the branch that it is
-reading, so it learns too late. Where memory is short, each table is therefore read through a *funnel*: one stream of
-the rows of all shards, above which DuckDB sees what it would see of one table. That costs a copy of each row, and the
-filters that joins hand down to scans.
-Promises: a funnel changes no answer. What fits into memory with ease runs without, and is asked nothing more.
-Leaves to others: how much DuckDB expects to keep (`memory_estimate.py`).
+DuckDB gives each branch of a UNION ALL its own state in the operator above it, and keeps the states of finished
+branches in memory, such as sorted runs and join partitions. It decides whether to spill from the current branch alone,
+and so decides too late. If memory is short, each table is therefore read by a *single-stream scan*, which merges all
+shards into one stream that DuckDB treats like one table. That costs a copy of each row, and loses the filters that
+joins push down to scans.
+
+A single-stream scan never changes a result. A query whose input easily fits in memory runs normally, without an
+estimate. `memory_estimate.py` estimates the memory of other queries.
 """
 
 from __future__ import annotations
@@ -39,37 +40,41 @@ if TYPE_CHECKING:
     from ..context import Context
 
 _FITTING = 8
-"""What is read so many times fits with all that DuckDB keeps beside each row."""
+"""If the memory limit exceeds a query's input by this factor, the input fits with all of DuckDB's per-row overhead."""
 _UNDERRATED = 5
-"""DuckDB expects a condition to leave a fifth of the rows. It may leave all."""
+"""DuckDB assumes that a filter passes a fifth of the rows, but it may pass all of them."""
 _SHAPES = 1024
 _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 
 _FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
-"""The rows of such a CTE stream. DuckDB pushes them straight into what reads them, branch by branch, unless there is an
-operator for which it cannot: then they pass a bounded buffer. A cross product is one, and lets conditions through."""
+"""The rows of such a CTE are streamed.
+
+DuckDB pushes them directly into their consumer, branch by branch, unless an operator prevents that. Then they pass
+through a bounded buffer. A cross product is such an operator, and still allows filter pushdown.
+"""
 
 
 def limit_bytes(connections: SessionConnections) -> int | None:
-    """The `memory_limit` of a session's database; None if it has none. Raises errors.Error."""
+    """Return the `memory_limit` of a session's database, or None if it is unlimited. Raises errors.Error."""
     return connections.transactions.shared.memory.limit_bytes
 
 
 def run_in_room(
     context: Context, plan: Plan, sql: str, parameters: Parameters, run_plan: Callable[[], Result]
 ) -> Result:
-    """Start a query: by its plan, or through funnels if memory is expected to be short, or turns out to be.
+    """Start a query by its plan, or with single-stream scans if memory is expected or found to be short.
 
     Raises errors.Error.
     """
     gateway, connections = context.gateway, context.connections
     if _reads_moved_rows(context, sql):
-        read = 0  # No estimate is possible: it is made on another connection, which does not have those rows.
+        # An estimate is impossible, because it would use another connection, which lacks these rows.
+        read = 0
     elif plan.fragments() and not plan.reads_more:
         read = bytes_read(plan, partial(_bytes_of, gateway))
     else:
         read = _bytes_in(gateway, _sharded_tables(gateway, sql))
-    # An error ends a snapshot that is held; neither a stream that was lent nor a sequence gives the same twice.
+    # These cases rule out a retry: an error ends a held snapshot, and borrowed streams and sequences are consumed.
     is_final = (
         connections.snapshots.is_held
         or bool(context.borrowed)
@@ -91,7 +96,7 @@ def _reads_moved_rows(context: Context, sql: str) -> bool:
 
 
 def needs_funnels(context: Context, sql: str) -> bool:
-    """Whether `run_in_room` would read through funnels for a fragment on a held snapshot. Raises errors.Error."""
+    """Return whether a fragment on a held snapshot needs single-stream scans. Raises errors.Error."""
     gateway = context.gateway
     read = 0 if _reads_moved_rows(context, sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
     return gateway.shared(_Room).is_short(context.connections, sql, None, read, is_final=True)
@@ -101,9 +106,9 @@ def needs_funnels(context: Context, sql: str) -> bool:
 def room_for(
     gateway: Gateway, connections: SessionConnections, query: str, parameters: Parameters
 ) -> Iterator[None]:
-    """Have funnels, if a query is expected to need them, while the block runs it on the connection to the gateway.
+    """Provide single-stream scans, if a query is expected to need them, while the block runs it on the gateway.
 
-    parameters: of the whole statement. Raises errors.Error.
+    `parameters` are those of the whole statement. Raises errors.Error.
     """
     if not (tables := _sharded_tables(gateway, query)):
         yield
@@ -118,11 +123,11 @@ def room_for(
 
 
 def _run_funnelled(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run the user's own text over the gateway's views."""
+    """Run the user's original SQL over the gateway's views, with single-stream scans."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
-    context.execution.measure = None  # Another text runs than the plan's.
-    # Tables of one shard, too: a funnel is also the shield that a plan gives the scans below a FULL JOIN.
+    context.execution.measure = None  # The SQL that runs is not the plan's.
+    # Include single-shard tables: these views also act as the barrier that a plan puts on scans below a FULL JOIN.
     catalog = context.gateway.catalog
     funnels = _Funnels(connection, reached(sql, catalog, catalog.ready_tables()))
     opening = Opening(connection, sql, parameters, wants_arrow=context.wants_arrow)
@@ -148,7 +153,7 @@ def _run_funnelled(context: Context, sql: str, parameters: Parameters) -> Result
 
 
 def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
-    """The tables of several shards that a text may read."""
+    """Return the tables with several shards that the SQL may read."""
     catalog = gateway.catalog
     tables = [table for table in catalog.ready_tables() if table.strategy.shard_count > 1]
     return reached(sql, catalog, tables)
@@ -161,7 +166,7 @@ def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
 
 
 def _bytes_of(gateway: Gateway, table: Table, shard: int) -> int:
-    """0 if that cannot be told, as while the table is altered or dropped: no statement fails for an estimate."""
+    """Return a shard's estimated size, or 0 if it is unavailable, as during DDL. An estimate fails no statement."""
     try:
         return gateway.statistics.recent_bytes(table, shard)
     except ProgrammingError:
@@ -169,39 +174,41 @@ def _bytes_of(gateway: Gateway, table: Table, shard: int) -> int:
 
 
 class _Room:
-    """Whether queries have memory enough, for all sessions of a database. Safe for threads."""
+    """This class predicts memory shortages for the queries of all sessions of a database. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._fitting: BoundedCache[tuple[str | int, int, int], None] = BoundedCache(_SHAPES)
-        """Queries that were found to keep little, with the limit and the magnitude of what they read."""
+        """These queries need little memory. Each key includes the limit and the magnitude of the input."""
 
     def is_short(
         self, connections: SessionConnections, sql: str, parameters: Parameters, read: int, *, is_final: bool
     ) -> bool:
-        """Whether a query over the gateway's views needs funnels, by estimate. Raises errors.Error.
+        """Estimate whether a query over the gateway's views needs single-stream scans. Raises errors.Error.
 
-        read: about how many bytes it reads. is_final: it cannot be run again if this was wrong. Then the worst is
-        assumed of conditions, and DuckDB's guess at the number of groups counts, which is mostly far too high.
+        `read` is the approximate input size in bytes. `is_final` means that the query cannot be retried if the estimate
+        is wrong. Filters are then assumed to pass all rows, and DuckDB's estimate of the group count is included,
+        although it is usually far too high.
         """
         limit = limit_bytes(connections)
         if limit is None or read * _FITTING < limit:
             return False
-        # Other values may keep more, which only a query that can be run again may find out by itself.
+        # Other values may need more memory, so only retryable queries share an entry by shape.
         query = hash((sql, repr(parameters))) if is_final else (fingerprint(sql) or (sql,))[0]
         key = (query, limit, read.bit_length())
         if key in self._fitting:
             return False
-        from .memory_estimate import kept_bytes  # Late: most databases have memory enough.
+        from .memory_estimate import kept_bytes  # Imported lazily: most databases have enough memory.
 
         try:
-            # On a connection of its own, where a mistake in the text ends no transaction.
+            # Use a separate connection, where invalid SQL aborts no transaction.
             with connections.reader(None) as connection:
                 kept = kept_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
-        except QueryCanceledError:  # Whatever its SQLSTATE. A cancel that is ignored is not repeated.
+        except QueryCanceledError:
+            # Regardless of its SQLSTATE, since an ignored cancellation is not repeated.
             raise
         except Error:
-            return False  # It is wrong, or names what only the session has.
+            return False  # The query is invalid, or uses objects that only the session has.
         if kept > limit // (2 * _UNDERRATED if is_final else 2):
             return True
         self._fitting[key] = None
@@ -209,9 +216,9 @@ class _Room:
 
 
 class _Funnels:
-    """Temporary views in the place of those with the rows of tables, for one statement on a connection to the gateway.
+    """These temporary views shadow the tables' row views with single-stream scans, for one gateway statement.
 
-    They are to be closed in the DuckDB transaction in which they were opened.
+    They must be closed in the DuckDB transaction in which they were opened.
     """
 
     def __init__(self, connection: duck.Connection, tables: Sequence[Table]) -> None:
@@ -220,7 +227,7 @@ class _Funnels:
         self._made: list[str] = []
 
     def open(self) -> None:
-        """Make them, but where the rows that a transaction has written are in that place. Raises errors.Error."""
+        """Create the views, except where a view of uncommitted writes already has the name. Raises errors.Error."""
         taken = {name for (name,) in duck.rows(self._connection, _TEMPORARY_VIEWS)}
         for table in self._tables:
             if rows_name(table) not in taken:
@@ -230,7 +237,7 @@ class _Funnels:
                 duck.execute(self._connection, f"CREATE TEMP VIEW {name} AS {funnel}")
 
     def close(self) -> None:
-        """Drop them, unless their transaction or the connection has taken them along. Closing twice is fine."""
+        """Drop the views, unless they have ended with their transaction or connection. This is idempotent."""
         while self._made:
             with suppress(Error):
                 duck.clean_up(self._connection, f"DROP VIEW IF EXISTS temp.{self._made.pop()}")

@@ -1,8 +1,7 @@
-"""How much a query keeps in memory, by the estimates in DuckDB's plan of it.
+"""This module estimates a query's memory use from DuckDB's plan, without running the query.
 
-Promises: the query does not run. The answer is a guess: DuckDB's numbers of rows, each row as wide as the columns that
-are read for it.
-Leaves to others: what follows from it (`memory.py`).
+The estimate multiplies DuckDB's row counts by the width of the columns that are scanned for each row. `memory.py` acts
+on it.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 _Operator: TypeAlias = Mapping[str, Any]
 
 _ROW_BYTES = 32
-"""What a sort or a hash table keeps beside the values of a row."""
+"""A sort or hash table has this much overhead per row."""
 _VALUE_BYTES = 8
 _OF_ANY_LENGTH = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM|STRUCT|MAP|UNION|VARIANT|.*\[")
 
@@ -30,9 +29,9 @@ _OF_ANY_LENGTH = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM|STRUCT|MAP|UNION|VARI
 def kept_bytes(
     gateway: Gateway, connection: duck.Connection, sql: str, parameters: Parameters, *, with_groups: bool
 ) -> int:
-    """About how many bytes the sorts, windows and joins of a query keep. Raises errors.Error.
+    """Estimate the bytes that a query's sorts, windows and joins hold in memory. Raises errors.Error.
 
-    with_groups: whether groupings count as well, and what is made of their rows.
+    With `with_groups`, aggregations and the operators that consume their rows are included.
     """
     plans = dict(duck.rows(connection, f"EXPLAIN (FORMAT json) {sql}", parameters))
     tables = {table.name: table for table in gateway.catalog.ready_tables()}
@@ -56,7 +55,7 @@ def kept_bytes(
 
 
 def _kept(operator: _Operator) -> Iterator[_Operator]:
-    """The operators whose rows are kept, from this one down."""
+    """Yield the operators of a subtree whose rows are held in memory."""
     name, children = operator["name"], operator["children"]
     if name in ("ORDER_BY", "WINDOW", "HASH_GROUP_BY"):
         yield operator
@@ -67,18 +66,18 @@ def _kept(operator: _Operator) -> Iterator[_Operator]:
 
 
 def _has_groups(operator: _Operator) -> bool:
-    """Whether the number of its rows depends on a guess at a number of groups."""
+    """Return whether an operator's row count depends on an estimated group count."""
     return operator["name"].endswith("GROUP_BY") or any(map(_has_groups, operator["children"]))
 
 
 def _rows(operator: _Operator) -> int:
-    """How many rows it gives. A union has no estimate of its own."""
+    """Return an operator's estimated row count. A union has no estimate of its own."""
     estimate = operator.get("extra_info", {}).get("Estimated Cardinality")
     return sum(map(_rows, operator["children"])) if estimate is None else int(estimate)
 
 
 def _width(operator: _Operator, scanned_bytes: Callable[[_Operator], float]) -> float:
-    """The bytes of the values that are read for one of its rows."""
+    """Return the bytes of the values that are scanned for one row of an operator."""
     if not operator["children"]:
         return scanned_bytes(operator)
     if operator["name"] == "UNION":
@@ -87,7 +86,7 @@ def _width(operator: _Operator, scanned_bytes: Callable[[_Operator], float]) -> 
 
 
 def _lengths(gateway: Gateway, table: Table) -> dict[str, float]:
-    """By the columns of texts, lists and the like, an equal share of the bytes that these have in a row."""
+    """Estimate the bytes per row of each variable-length column, as an equal share of their total."""
     names = [column.name for column in table.columns if _OF_ANY_LENGTH.match(column.type)]
     rest = gateway.statistics.bytes_of(table, 1) - _VALUE_BYTES * (len(table.columns) - len(names))
     return {name: max(0, rest) / len(names) for name in names}

@@ -1,6 +1,6 @@
-"""What a transaction has written before, for statements that run on the gateway's connection.
+"""This module lets statements on the gateway connection see the earlier writes of their transaction.
 
-Queries see to that themselves (`queries.py`); all others read the gateway's views, or the shards by number.
+Queries arrange that themselves (`queries.py`). All other statements read the gateway's views, or shards by number.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from ..context import Context
 
 @contextmanager
 def changing_own(context: Context) -> Iterator[None]:
-    """While the block runs, a change asks its transaction for what it has written (`SessionTransactions.own`)."""
+    """Provide the overlay of the transaction's own writes (`SessionTransactions.own`) while the block runs."""
     transactions = context.connections.transactions
     if transactions.own is not None or transactions.explicit is None or not transactions.writers():
         yield
@@ -34,10 +34,7 @@ def changing_own(context: Context) -> Iterator[None]:
 
 
 def seeing_own(context: Context, sql: str, run: Callable[[], Result]) -> Result:
-    """What `run` makes of a text that reads the gateway's views: they show what the transaction has written.
-
-    Raises errors.Error.
-    """
+    """Call `run` while the gateway's views that `sql` reads include the transaction's writes. Raises errors.Error."""
     transactions = context.connections.transactions
     if transactions.explicit is None or not transactions.writers():
         return run()

@@ -33,24 +33,24 @@ from .sampling import Samples
 
 _MOST_TYPES = 4096
 _MOST_PIVOT_COLUMNS = 64
-"""DuckDB exports the plan of 100 in 1.6 s, and needs minutes for 1,000."""
+"""DuckDB exports a plan with 100 pivot columns in 1.6 s, and needs minutes for 1,000."""
 _CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCKS)})"?\(\)')
 _OF_THE_SESSION = (
     *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
     *("current_user", "current_role", "current_catalog", "session_user", "user", "pg_postmaster_start_time"),
 )
-"""Keywords, macros and date literals that DuckDB may replace by their value when it binds a query."""
+"""DuckDB may replace these keywords, macros and date literals by their values when it binds a query."""
 
 
 def _known_types(_gateway: Gateway) -> BoundedCache[str, Sequence[str]]:
-    """A database caches the column types of queries that read no relation."""
+    """Create a database's cache for the column types of queries that read no relation."""
     return BoundedCache(_MOST_TYPES)
 
 
 class SessionEnvironment:
-    """The planner's `Environment` for one statement.
+    """This class implements the planner's `Environment` for one statement.
 
-    catalog: with the places of the tables as their shards. texts: those of the query and of its views and macros.
+    In `catalog`, the locations of each table count as its shards. `texts` are the query and its views and macros.
     """
 
     def __init__(self, context: Context, catalog: Catalog, group_count: int, texts: Iterable[str]) -> None:
@@ -61,7 +61,7 @@ class SessionEnvironment:
         self.group_count = group_count
 
     def export(self, sql: str, parameters: Parameters) -> str:
-        """The bound plan of a query as SQL. Raises UnsupportedError, also for a query with a mistake."""
+        """Return the bound plan of a query as SQL. Raises UnsupportedError, also for an invalid query."""
         if max(map(most_columns, self._texts)) > _MOST_PIVOT_COLUMNS:
             raise UnsupportedError(f"a PIVOT has more than {_MOST_PIVOT_COLUMNS} columns")
         with self._asking() as connection:
@@ -84,14 +84,14 @@ class SessionEnvironment:
         return text
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """As `Environment.table`."""
+        """Implement `Environment.table`."""
         database, key = name[0], (name[-2].lower(), name[-1].lower())
         shard = shard_of_database(database)
         if database != stub_tables.DATABASE and shard is None:
             return None
         known, planned = self._context.gateway.catalog, self._catalog.tables.get(key)
         if planned is not None and shard is None and key in known.grouped:
-            if stub_tables.has_states(known.grouped[key]):  # The planner would take them for their values.
+            if stub_tables.has_states(known.grouped[key]):  # The planner would mistake them for plain values.
                 raise UnsupportedError(f'the table "{planned.name}" has aggregate states')
             made_by = known.grouped[key].made_by[:1]
             planned = stub_tables.with_rowid(planned) if has_rowid else planned
@@ -104,15 +104,15 @@ class SessionEnvironment:
         return BoundTable(planned, local.strategy.shard_count - 1, {})
 
     def name_at_coordinator(self, table: Table) -> str:
-        """As `Environment.name_at_coordinator`."""
+        """Implement `Environment.name_at_coordinator`."""
         return view_name(table)
 
     def functions(self) -> Mapping[str, Function]:
-        """As `Environment.functions`."""
+        """Implement `Environment.functions`."""
         return self._context.binder.functions()
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
-        """As `Environment.types`."""
+        """Implement `Environment.types`."""
         known = self._context.gateway.shared(_known_types)
         if (types := known.get(query)) is None:
             with self._asking() as connection:
@@ -122,7 +122,7 @@ class SessionEnvironment:
         return types
 
     def literal(self, call: str) -> tuple[str, str]:
-        """As `Environment.literal`."""
+        """Implement `Environment.literal`."""
         key = call.removesuffix("()").rpartition(".")[2].strip('"') if call.endswith("()") else call
         if key not in self._literals:
             with self._asking() as connection:
@@ -130,7 +130,7 @@ class SessionEnvironment:
         return self._literals[key]
 
     def values(self, constants: Sequence[str]) -> Sequence[Any] | None:
-        """As `Environment.values`."""
+        """Implement `Environment.values`."""
         try:
             with self._asking() as connection:
                 return duck.rows(connection, f"SELECT {', '.join(constants)}")[0]
@@ -139,6 +139,7 @@ class SessionEnvironment:
 
     @contextmanager
     def _asking(self) -> Iterator[duck.Connection]:
+        """Yield a connection for binding, and turn errors other than cancellation into UnsupportedError."""
         try:
             with self._context.connections.trying() as connection:
                 yield connection
@@ -149,7 +150,7 @@ class SessionEnvironment:
 
 
 def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchanges | None:
-    """Return what lets a query move rows between local shards, or None if it has to gather them."""
+    """Return the `Exchanges` for shuffling a query's rows between local shards, or None if it must gather them."""
     gateway, transaction = context.gateway, context.connections.transactions.explicit
     is_repeatable = transaction is not None and transaction.isolation is Isolation.REPEATABLE_READ
     if is_repeatable or context.connections.snapshots.is_held:
@@ -162,7 +163,7 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
         moves = plan.moves()
         if not moves or plan.reads_more or not plan.places() <= shards:
             return False
-        # Each replica computes the rows of a move itself, so every level of moves multiplies the work by the shards.
+        # Each replica computes an exchange's rows itself, so each level multiplies the work by the shard count.
         is_deep = any(inner.source.moves() for move in moves for inner in move.source.moves())
         return not on_replicas or (not is_deep and all(move.is_repeatable for move in moves))
 
@@ -174,7 +175,7 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
 
 
 def binds_the_same(context: Context, sql: str) -> bool:
-    """Whether a query has one bound plan for as long as the catalog, the settings and its parameters stay the same."""
+    """Return whether a query's bound plan depends only on the catalog, the settings and its parameters."""
     says = sayer(sql, context.gateway.catalog)
     varying = (name for name, function in context.binder.functions().items() if not function.consistent)
     return not any(map(says, (*varying, *_OF_THE_SESSION)))

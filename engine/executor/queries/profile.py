@@ -1,11 +1,11 @@
-"""Who did how much: DuckDB's profile of a plan over attached shards, read as the cost of each fragment on each shard.
+"""This module attributes DuckDB's profile of a plan over attached shards to each fragment and shard.
 
-DuckDB runs such a plan as one query. In its tree of operators each branch of a union that reads one shard is that
-shard's part of a fragment; what stands above the branches is the merge.
-Promises: every operator's time is counted once. A branch is given to the fragment that reads the same tables; where
-several fragments do, DuckDB's profile does not tell them apart, and they are counted together.
-Leaves to others: what is printed (`planner/explain.py`), counting where fragments are streamed
-(`monitoring/recorder.py`).
+DuckDB runs such a plan as one query. In its operator tree, each union branch that reads one shard is that shard's part
+of a fragment, and the operators above the branches are the merge.
+
+Each operator's time is counted once. A branch is attributed to the fragment that reads the same tables. If several
+fragments do, the profile cannot distinguish them, and they are counted together. `planner/explain.py` formats the
+output, and `monitoring/recorder.py` measures streamed fragments.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def operators_in(profile: Result) -> list[dict[str, Any]]:
 
 
 def last_costs(connection: duck.Connection, plan: Plan) -> Costs:
-    """The cost of the parts of a plan that `connection` has just run; its profile must be on."""
+    """Return the costs of a plan that `connection` has just run. Profiling must be enabled."""
     operators = _last_operators(connection)
     return costs_of(plan, operators, 0, 0) if operators else Costs(0, 0, 0)
 
@@ -58,7 +58,7 @@ def _last_operators(connection: duck.Connection) -> list[dict[str, Any]]:
 
 
 def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, execution_ms: float) -> Costs:
-    """The cost of a plan's parts. operators: of `operators_in`."""
+    """Return the costs of a plan's parts, given the operator tree from `operators_in`."""
     root = _Operator.of(operators[0])
     while root.kind in ("RESULT_COLLECTOR", "EXPLAIN_ANALYZE") and len(root.children) == 1:
         root = root.children[0]
@@ -79,9 +79,10 @@ def costs_of(plan: Plan, operators: list[dict[str, Any]], planning_ms: float, ex
 
 @dataclass(frozen=True, slots=True)
 class _Operator:
-    """A node of DuckDB's profile. own: its output and its time; total: the time and the scanned rows of its tree.
+    """An `_Operator` is a node of DuckDB's profile.
 
-    tables: what its tree reads, as `_bare` writes names. source: what it scans itself, as DuckDB writes the name.
+    `own` has its output and time, and `total` the time and scanned rows of its subtree. `tables` has the names that the
+    subtree reads, in the form of `_bare`. `source` is the table that the node itself scans, as DuckDB spells it.
     """
 
     kind: str
@@ -99,7 +100,7 @@ class _Operator:
             node["intermediate_size_bytes"],
             node["timing"] * 1000,
         )
-        if node["type"] == "UNION":  # It hands on what its branches give, without counting.
+        if node["type"] == "UNION":  # A union passes on the rows of its branches without counting them.
             rows, size = (
                 sum(child.own.rows for child in children),
                 sum(child.own.bytes or 0 for child in children),
@@ -113,12 +114,12 @@ class _Operator:
         return cls(node["type"], own, total, tables, children, str(table or ""))
 
     def cost(self) -> Cost:
-        """Its output, and what its whole tree did."""
+        """Return the operator's output, with the time and scanned rows of its whole subtree."""
         return replace(self.own, work_ms=self.total.work_ms, scanned=self.total.scanned)
 
 
 class _Attribution:
-    """Which part of the tree belongs to which fragment and shard."""
+    """This class assigns the subtrees of a profile to fragments and shards."""
 
     def __init__(self, plan: Plan) -> None:
         self.fragments: dict[str, dict[int, Cost]] = {}
@@ -134,7 +135,7 @@ class _Attribution:
             self.fragments[fragment.name] = {}
 
     def walk(self, operator: _Operator) -> None:
-        """Give what is below an operator to the fragments."""
+        """Attribute the subtree of an operator to fragments."""
         if operator.kind == "UNION":
             for position, branch in enumerate(operator.children):
                 if not self._give(branch, position, len(operator.children)):
@@ -147,7 +148,7 @@ class _Attribution:
             self.walk(child)
 
     def _give(self, operator: _Operator, position: int, branches: int) -> bool:
-        """Count a tree for the fragments that it may be a part of. False if there are none."""
+        """Charge a subtree to the fragments that it may belong to. Return False if there are none."""
         owners = list(self._owners(operator, position, branches))
         if not owners:
             return False
@@ -161,14 +162,14 @@ class _Attribution:
         return True
 
     def _owners(self, operator: _Operator, position: int, branches: int) -> Iterator[tuple[Fragment, int]]:
-        """The (fragment, shard) pairs whose tables a tree reads: exactly these or, in a union, no others."""
+        """Return the (fragment, shard) pairs whose tables a subtree reads: all of them or, in a union, a subset."""
         pairs = [(fragment, shard) for fragment in self._all for shard in fragment.shards]
         exact = [pair for pair in pairs if self._reads[pair[0].name, pair[1]] == operator.tables]
         if exact or branches == 1:
             return iter(exact if operator.tables else ())
         if operator.tables:
             return (pair for pair in pairs if operator.tables < self._reads[pair[0].name, pair[1]])
-        # DuckDB answered the branch from its statistics: no table is read, and only its place says which shard it is.
+        # DuckDB answered the branch from statistics. It reads no table, so only its position identifies the shard.
         return (
             (fragment, fragment.shards[position])
             for fragment in self._all
@@ -187,7 +188,7 @@ def _scans(operator: _Operator) -> Iterator[tuple[tuple[str, str], TableScan]]:
 
 
 def _groups(operator: _Operator) -> int | None:
-    """How many groups a query has made last; None if it may have stopped before it had counted them all."""
+    """Return the group count of the topmost GROUP BY, or None if there is none or a LIMIT may have cut it short."""
     is_cut = False
     while len(operator.children) == 1 and not operator.kind.endswith("GROUP_BY"):
         is_cut = "LIMIT" in operator.kind or (is_cut and operator.kind != "ORDER_BY")
@@ -196,11 +197,11 @@ def _groups(operator: _Operator) -> int | None:
 
 
 def _tables_of(fragment: Fragment, shard: int) -> frozenset[str]:
-    """The tables that a fragment reads on one of its shards."""
+    """Return the names of the tables that a fragment reads on one of its shards."""
     tables = [piece.table for piece in fragment.pieces if isinstance(piece, TableSlot)]
     return frozenset(_bare(shard_table(table, shard)) for table in tables)
 
 
 def _bare(name: str) -> str:
-    """A qualified name without the quotes, which DuckDB's profile writes only where they are needed."""
+    """Strip the quotes from a qualified name, since DuckDB's profile quotes only where necessary."""
     return name.replace('"', "")

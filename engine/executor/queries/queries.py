@@ -1,4 +1,4 @@
-"""Queries: from the text by way of its plan to a result that streams."""
+"""This module takes a query from its text, through its plan, to a streaming result."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     if listed is not None:
         return stream(context, connection, listed, parameters)
     if not context.gateway.catalog.tables:
-        # Without the planner, which takes long to import.
+        # Skip the planner, which is slow to import.
         return stream(context, connection, sql, parameters)
     transaction = context.connections.transactions.explicit
     text = with_rowids(context, sql)
@@ -69,14 +69,14 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     _note(context, made, sql)
     result = _run(context, made, sql, parameters)
     if not context.gateway.versions.unchanged(made.left_out):
-        # A shard was left out for what it held before a change that the other shards may show already.
+        # A shard was pruned by statistics from before a write that the other shards may already show.
         result.close()
         result = _run(context, plan_anew(context, sql, parameters, prune=False), sql, parameters)
     return result
 
 
 def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters) -> Result:
-    """Run a query that names rowid. text: what it is over the committed rows."""
+    """Run a query that references rowid. `text` is its rewritten form over the committed rows."""
     from ...planner.gather import over_views
 
     transactions = context.connections.transactions
@@ -96,7 +96,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
 
 
 def _run_within(context: Context, transaction: Transaction, sql: str, parameters: Parameters) -> Result:
-    """Run a query inside a transaction that was begun: no shard is left out for what others see in it."""
+    """Run a query in an explicit transaction, without pruning shards by statistics of committed rows."""
     transactions = context.connections.transactions
     lock_queried(context, sql)
     made = _checked(context, transaction, _plan_within(context, sql, parameters), sql, parameters)
@@ -114,7 +114,7 @@ def _run_within(context: Context, transaction: Transaction, sql: str, parameters
 
 
 def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
-    """The plan of a query of a transaction, from the cache where that leaves out no shard."""
+    """Plan a query in a transaction. A cached plan is used only if statistics have pruned none of its shards."""
     if not context.connections.transactions.writers():
         made = plan(context, sql, parameters)
         if not made.left_out:
@@ -125,11 +125,11 @@ def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
 def _checked(
     context: Context, transaction: Transaction, plan: Plan, sql: str, parameters: Parameters
 ) -> Plan:
-    """The plan, or the user's text as it stands where an error of the plan would end the transaction's snapshot."""
+    """Return the plan, or one that runs the original SQL if a bind error would end the transaction's snapshot."""
     is_held = transaction.isolation is Isolation.REPEATABLE_READ or context.connections.snapshots.is_held
     if not is_held or not plan.fragments():
         return plan
-    # Other nodes call their temporary tables after the columns, so that one plan means the same for all of these.
+    # Other nodes name their temporary tables after the columns, so a plan binds the same for all of them.
     may_be_known = bool(context.client.node) or not context.temporaries
     if may_be_known and context.bound_plans.get(sql) is plan:
         return plan
@@ -143,14 +143,14 @@ def _checked(
 
 
 def _note(context: Context, plan: Plan, sql: str) -> None:
-    """Let monitoring know how a query is run."""
+    """Record a query's plan for monitoring."""
     execution = context.execution
     execution.plan, execution.tier, execution.shards = plan, plan.tier, shards_read(context, plan, sql)
     execution.planning_s = time.time() - execution.started_at
 
 
 def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, int]]:
-    """(table, shard of the database) for all that a plan may read, by way of views and macros, too."""
+    """Return the (table, database shard) pairs that a plan may read, also through views and macros."""
     routes = [(route.table, route.shards) for route in plan.routes]
     if _reads_beyond_routes(context, plan, sql):
         catalog = context.gateway.catalog
@@ -173,7 +173,7 @@ def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
 
 
 def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Filters:
-    """Return the rows that a plan may read, or None if it has to flush all writes and wait for that."""
+    """Return filters for the rows that a plan may read, or None if it must wait for a flush of all writes."""
     if not context.connections.snapshots.may_overlay:
         return None
     if _reads_beyond_routes(context, plan, sql):
@@ -182,13 +182,13 @@ def _filters(context: Context, plan: Plan, sql: str, parameters: Parameters) -> 
 
 
 def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:
-    """The shards of the database that a plan may read."""
+    """Return the database shards that a plan may read."""
     read = {shard for _, shard in _tables_read(context, plan, sql)}
     return read | plan.places() if plan.is_bound else read
 
 
 def _sees_itself(context: Context, plan: Plan, sql: str) -> bool:
-    """Whether one shard can answer a query with all that the transaction has written."""
+    """Return whether the routed shard's connection sees all of the transaction's writes that the query may read."""
     written = set(context.connections.transactions.writers())
     return not written & (shards_read(context, plan, sql) - {plan.shard})
 
@@ -208,7 +208,7 @@ def _run_over(context: Context, plan: Plan, sql: str, parameters: Parameters) ->
                 context, shards, lambda overlay: overlay.over_views(sql, parameters), None, sql
             )
         except Error as again:
-            # A writer whose transaction the first error has ended says no more than that.
+            # A writer whose transaction was aborted by the first error reports only that it is aborted.
             raise (error if again.sqlstate == "25P02" else again) from None
 
 
@@ -219,7 +219,7 @@ def _start_over(
     plan: Plan | None,
     text: str = "",
 ) -> Result:
-    """Start what `bind` makes of a query, on what the transaction sees. text: the user's, if that is what runs."""
+    """Start the SQL that `bind` returns, over the transaction's writes. `text` is the user's SQL if that runs."""
     transactions = context.connections.transactions
     connection = context.connections.gateway
     overlay = transactions.overlay(
@@ -250,7 +250,7 @@ def _start_over(
 
 
 def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """Run a statement of a shape that is known to need one shard only; None if it is not known."""
+    """Run a statement whose shape is known to need only one shard. Return None if this fast path does not apply."""
     if Hint.PLANNED in context.request.hints:
         return None
     route = _known_route(context, sql, parameters)
@@ -269,7 +269,7 @@ def run_routed(context: Context, sql: str, parameters: Parameters) -> Result | N
 
 
 def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Result | None:
-    """The same for one that names its rows by a unique key, if one shard has them all."""
+    """Run a query that selects rows by a unique key if one shard has them all. Return None otherwise."""
     transactions, catalog = context.connections.transactions, context.gateway.catalog
     if not catalog.tables or not context.plans_are_shared:
         return None
@@ -286,7 +286,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
         ):
             return None
         lock_queried(context, sql)
-    from ...gateway.constraints.locator import locate  # Late: few tables have such keys.
+    from ...gateway.constraints.locator import locate  # Imported lazily: few tables have such keys.
 
     located = locate(context.gateway, *named)
     if located is None or len(located.shards) > 1:
@@ -319,9 +319,9 @@ def _start_on(context: Context, shard: int, filters: Filters, parameters: Parame
 
 
 def _may_route(transaction: Transaction) -> bool:
-    """Whether a query of one shard needs nothing in this transaction but that shard."""
+    """Return whether a single-shard query in this transaction needs nothing but that shard."""
     if transaction.state is not State.ACTIVE or transaction.failure is not None:
-        return False  # Only its end is taken.
+        return False  # The transaction accepts only a statement that ends it.
     if transaction.isolation is Isolation.SERIALIZABLE:
         return False
     reference = transaction.writers.get(REFERENCE_SHARD)
@@ -329,7 +329,7 @@ def _may_route(transaction: Transaction) -> bool:
 
 
 def known_shard(context: Context, sql: str, parameters: Parameters) -> int | None:
-    """The shard to which a statement of this shape goes, if that is known."""
+    """Return the shard to which a statement of a cached shape is routed, or None if that is unknown."""
     route = _known_route(context, sql, parameters)
     return None if route is None else route[0]
 
@@ -351,19 +351,19 @@ def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[in
 
 
 def cache_key(context: Context, sql: str, parameters: Parameters) -> str | None:
-    """Under what the plan of a query is kept for all sessions; None if it is this session's own."""
+    """Return the key of a query in the shared plan cache, or None if its plan cannot be shared."""
     from ...planner.cache import plan_key
 
     key = plan_key(sql, parameters) if context.plans_are_shared else None
     if key is not None and context.gateway.settings_version:
-        # A plan has types in it, which `integer_division` decides on, for one.
+        # A plan contains types, which depend on settings such as `integer_division`.
         deviating = context.connections.deviating(context.gateway.settings_version)
         key += "".join(f"\0{name}={value}" for name, value in without_time(deviating))
     return key
 
 
 def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
-    """The plan of a query, from the cache if it is known there."""
+    """Return the plan of a query, from the cache if possible."""
     key = cache_key(context, sql, parameters)
     known = None if key is None else context.plans.plan(key, parameters, context.gateway.catalog.version)
     if known is not None and context.gateway.versions.unchanged(known.left_out):
@@ -376,9 +376,9 @@ def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
 
 
 def plan_anew(context: Context, sql: str, parameters: Parameters, *, prune: bool = True) -> Plan:
-    """Plan a query whatever the cache holds.
+    """Plan a query without consulting the cache.
 
-    prune: whether shards are left out because of their statistics. Such a plan holds while those do not change.
+    With `prune`, statistics may exclude shards. Such a plan is valid only while those shards are unchanged.
     """
     return _planned(context, sql, parameters, prune=prune).plan
 
@@ -392,9 +392,9 @@ def _planned(
     without: Tier | None = None,
     on_replicas: bool = False,
 ) -> Planned:
-    """Plan a query and keep its shape for the next one.
+    """Plan a query, and cache its shape.
 
-    without: a tier that must not be used. on_replicas: other nodes read some of the shards.
+    `without` is a tier that must not be used. `on_replicas` means that other nodes read some of the shards.
     """
     from ...planner.gather import over_views
     from ...planner.planner import Planned, Shards, plan_query
@@ -404,7 +404,7 @@ def _planned(
         return Planned(over_views(sql, version, "it was planned by the coordinator"), sql, None)
     allow = frozenset(Tier) if context.allowed_tiers is None else context.allowed_tiers
     if context.has_own_macros or context.gateway.calls_macro(sql):
-        # A shard does not know the session's own, and has only its own rows to give to others.
+        # A shard lacks the session's macros, and would show only its own rows to any other macro.
         allow -= {Tier.ROUTE}
     allow -= {without}
     gateway = context.gateway
@@ -425,7 +425,7 @@ def _planned(
 def shared_plan(
     context: Context, plan: Plan, sql: str, parameters: Parameters
 ) -> tuple[Plan, Spread | None, str | None]:
-    """As `spread_of`, for a plan of this statement."""
+    """Decide which nodes read the shards of this statement's plan. The result is that of `spread_of`."""
 
     def split() -> Plan:
         return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
@@ -434,7 +434,7 @@ def shared_plan(
 
 
 def stream(context: Context, connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
-    """Start a query on a connection, whose rows then wait there."""
+    """Start a query on a connection, and return a result that fetches its rows on demand."""
     context.connections.watch(connection)
     opening = _opening(context, connection, sql, parameters)
     opening.run()
@@ -494,7 +494,7 @@ def _run_overlaid(
 ) -> Result:
     """Run the user's own text over views that include the writes which a checkpoint holds back."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
-    context.execution.measure = None  # Another text runs than the plan's.
+    context.execution.measure = None  # The SQL that runs is not the plan's.
     opening = _opening(context, connection, sql, parameters)
     snapshots.read_overlaid(shards, filters, opening.run)
     return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
@@ -509,7 +509,7 @@ def _run_attached(
     is_measured = context.gateway.monitor.slow_queries.was_slow(context.execution.statement)
     context.connections.keep_profile(is_wanted=is_measured)
     if is_measured:
-        from .profile import last_costs  # Late: few are.
+        from .profile import last_costs  # Imported lazily: few queries are profiled.
 
         context.execution.measure = partial(last_costs, connection, plan)
     merged = attached_sql(plan) if plan.merge else sql
@@ -545,18 +545,18 @@ def _opening(
     parsed: duck.Statement | None = None,
     plan: Plan | None = None,
 ) -> Opening:
-    """A query that this session is about to run. plan: whose names the columns get."""
+    """Prepare a query that the session is about to run. `plan` provides the column names."""
     names = None if plan is None else plan.names
     return Opening(connection, sql, parameters, parsed, context.wants_arrow, names)
 
 
 def _as_written(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:
-    """DuckDB judges the user's own text: either it runs as it stands, or the message and the position are right."""
+    """Fall back to the user's original SQL, which either runs or fails with the right message and position."""
     snapshots = context.connections.snapshots
     if snapshots.is_held:
         raise _as_judged(context, sql, parameters, error) from None
     snapshots.end_reading()
-    context.execution.measure = None  # Another text runs than the plan's.
+    context.execution.measure = None  # The SQL that runs is not the plan's.
     return _run_over_views(context, sql, parameters)
 
 
@@ -569,11 +569,11 @@ def _run_over_views(context: Context, sql: str, parameters: Parameters, filters:
 
 
 def _as_judged(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:
-    """What DuckDB says of the user's own text, where `error` has ended the transaction in which that would run."""
+    """Return DuckDB's bind error for the original SQL, or else `error`, which has aborted the transaction."""
     with context.connections.reader(None) as connection:
         try:
             duck.rows(connection, f"DESCRIBE {sql}", parameters)
         except Error as judged:
-            # A temporary table that this transaction has made is known to nobody else.
+            # Other connections cannot see a temporary table that this transaction has created.
             return error if judged.sqlstate == "42P01" != error.sqlstate else judged
     return error

@@ -1,7 +1,7 @@
-"""Which other nodes of the cluster read for a query of this session, if any do.
+"""This module decides which other nodes of the cluster, if any, read shards for a query.
 
-Promises: without a cluster, or with the binding `attached`, this costs nothing.
-Leaves to others: whether it is worth it (`planner/spreading.py`), doing it (`replica_scan.py`).
+Without a cluster, or with the `attached` binding, this costs nothing. `planner/spreading.py` estimates whether it pays
+off, and `replica_scan.py` executes it.
 """
 
 from __future__ import annotations
@@ -27,9 +27,10 @@ _turns = itertools.count()
 def spread_of(
     context: Context, plan: Plan, numbers_of: Callable[[Plan], Collection[int]], split: Callable[[], Plan]
 ) -> tuple[Plan, Spread | None, str | None]:
-    """The plan to run, who reads what of it, and why; None for this node alone. No reason where there is no choice.
+    """Return the plan to run, the assignment of its shards to nodes, and the reason for that decision.
 
-    numbers_of: tells the database's shards that a plan reads. split: plans the statement so that little leaves a shard.
+    The assignment is None if this node reads alone, and the reason is None if there was no choice. `numbers_of` returns
+    the database shards that a plan reads. `split` plans the statement so that few rows leave each shard.
     """
     cluster, is_auto = context.gateway.cluster, context.binding == AUTO
     if cluster is None or context.binding not in (NODES, AUTO) or not plan.fragments():
@@ -50,7 +51,7 @@ def spread_of(
         return plan, None, why
     (here, *others), balancer = cluster.reads.readers()
     if is_auto:
-        others = [other for other in others if other.host != here.host]  # They would share its processors.
+        others = [other for other in others if other.host != here.host]  # They would share this node's CPUs.
     if not others:
         return plan, None, "no other node is available"
     if is_auto and (why := why_small(read, here.threads)) is not None:

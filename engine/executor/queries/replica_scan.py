@@ -1,11 +1,11 @@
-"""One query for which several nodes of a cluster read: who reads which shards, from snapshots of the same moment.
+"""This module lets several nodes of a cluster read the shards of one query, from a consistent snapshot.
 
-Every node has all shards, so any of them can run a fragment on any shard, with whatever is moved to it. The node that
-was asked has snapshots of all shards, too: what another node does not read after all, it reads itself.
+Every node has all shards, so any node can run a fragment on any shard, including its exchanges. The coordinating node
+also has snapshots of all shards, and reads whatever another node fails to read. All parts see the same commits. The
+loss of a node is transparent, unless some of its rows have already been consumed.
 
-Promises: all parts see the same commits. The loss of a node is noticed by nobody, unless some of its rows are in use.
-Leaves to others: whether a query is worth it (`planner/spreading.py`), bringing the rows together
-(`streamed_binding.py`), the snapshots of the others (`replica_snapshots.py`).
+`planner/spreading.py` decides whether this pays off, `streamed_binding.py` merges the rows, and `replica_snapshots.py`
+manages the snapshots of the other nodes.
 """
 
 from __future__ import annotations
@@ -37,15 +37,18 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.reading")
 
 MARK_S = 2.0
-"""How long the nodes may take to come to the mark."""
+"""The nodes have this long to reach the snapshot marker in the Raft log."""
 
 _CANNOT = frozenset({"08001", "08006", "53400", "57P01", "57P03"})
-"""SQLSTATEs of nodes that are lost or cannot read now; the same query may work elsewhere."""
+"""These SQLSTATEs mean that a node is unreachable or cannot read now. The same query may succeed elsewhere."""
 
 
 @dataclass(eq=False)
 class Spread:
-    """One execution of one query. readers: this node first. dealt: who reads each shard of the database."""
+    """This is one execution of a query on several nodes.
+
+    `readers` lists this node first. `dealt` maps each database shard to the node that reads it.
+    """
 
     reads: SharedReads
     readers: Sequence[Reader]
@@ -56,9 +59,10 @@ class Spread:
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """Take snapshots of these shards on all nodes. Those of this one, as `SessionTransactions.snapshots`.
+        """Take snapshots of these shards on all participating nodes, and return the local connections by shard.
 
-        moves: whether parts on one shard read others, too. Without a mark this node reads alone. Raises errors.Error.
+        `moves` means that a fragment on one shard also reads other shards. If no marker can be logged, this node reads
+        alone. Raises errors.Error.
         """
         here = self.readers[0]
         wanted: dict[int, list[int]] = {}
@@ -89,33 +93,33 @@ class Spread:
     are_apart = False
 
     def bring(self, fragment: Fragment) -> None:
-        """They have all that a move would bring."""
+        """Do nothing, since every replica already has the rows that an exchange would deliver."""
 
     def text(self, fragment: Fragment, shard: int) -> str:
-        """What a node runs for a shard of a fragment: it has all shards attached."""
+        """Return the SQL for one shard of a fragment, for a node that has all shards attached."""
         return attached_text(fragment, shard)
 
     def stand_in(self, fragment: Fragment) -> str:
-        """So has this one."""
+        """Return the SQL for the fragment's first shard, which this node has attached as well."""
         return attached_text(fragment, fragment.shards[0])
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
-        """Shards of a fragment by who reads them. place: the shard of the database for one of a fragment."""
+        """Group a fragment's shards by reading node. `place` maps a fragment's shard to a database shard."""
         lanes: dict[str, list[int]] = {}
         for shard in shards:
             lanes.setdefault(self.reader(place(shard)).name, []).append(shard)
         return list(lanes.values())
 
     def node_of(self, shard: int) -> str:
-        """The name of the node that reads a shard of the database, or has read it."""
+        """Return the name of the node that reads, or has read, a database shard."""
         return self.dealt.get(shard, self.readers[0]).name
 
     def is_elsewhere(self, shard: int) -> bool:
-        """Whether another node reads a shard of the database."""
+        """Return whether another node reads a database shard."""
         return self.reader(shard) is not self.readers[0]
 
     def reader(self, shard: int) -> Reader:
-        """Who reads a shard of the database."""
+        """Return the node that reads a database shard."""
         return self.dealt.get(shard, self.readers[0])
 
     def rows(
@@ -127,10 +131,10 @@ class Spread:
         here: Callable[[], Generator[pa.RecordBatch]],
         run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query on another node's snapshot of a shard, and None now and then. Raises errors.Error.
+        """Yield the rows of a query on another node's snapshot of a shard, and None periodically while waiting.
 
-        settings: statements that set the session's. here: gives the same rows, should the other node be lost.
-        run: receives the counts of the query's scans.
+        `settings` are statements that reproduce the session's settings. `here` reads the same rows locally if the other
+        node is lost. `run` receives the query's scan counts. Raises errors.Error.
         """
         reader, has_given = self.reader(shard), False
         if run is not None:
@@ -165,6 +169,6 @@ class Spread:
             return [text for batch in rows if batch is not None for text in batch.column(0).to_pylist()]
 
     def close(self) -> None:
-        """The other nodes need not keep anything any more. Closing twice is fine."""
+        """Release the snapshots on the other nodes. This is idempotent."""
         while self._let_go:
             self._let_go.popitem()[1]()

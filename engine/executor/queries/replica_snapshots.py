@@ -1,13 +1,12 @@
-"""Snapshots that the nodes of a cluster take at the same place of its log, so that a query can read on several of them.
+"""This module takes snapshots at the same Raft log position on several nodes, so that they can share a query.
 
-A MARK in the log has its turn on every node between the commits before it and those behind it. The request that it
-carries says which node is to show which shards. Each of these takes its snapshots then, and runs parts of the query on
-them when it is asked to; the node that has asked takes its own in the same turn.
+Every node applies a MARK entry (a marker) in order with the commits. The marker's request says which node is to read
+which shards. Each of these nodes takes its snapshots at that point, and later runs parts of the query on them. The
+coordinating node takes its own snapshots at the same point.
 
-Promises: `reached` takes as long as beginning some transactions does, and never raises. What nobody holds in time is
-given up. A part that nobody waits for any more is stopped.
-Leaves to others: the log, the way between nodes (`SharedReads` in `gateway/services/cluster.py`), the query
-(`replica_scan.py`).
+`reached` takes only as long as beginning a few transactions, and never raises. Snapshots that are not claimed in time
+are released, and a part whose consumer is gone is stopped. The log and the transport are behind `SharedReads`
+(`gateway/services/cluster.py`), and `replica_scan.py` coordinates the query.
 """
 
 from __future__ import annotations
@@ -41,42 +40,43 @@ if TYPE_CHECKING:
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
 SIGN_S = 0.2
-"""How often whoever waits for rows is told that there are none yet."""
+"""A consumer that waits for rows gets a keepalive at this interval."""
 UNHELD_S = 10.0
-"""For how long snapshots are kept that nobody holds."""
+"""Unclaimed snapshots are released after this long."""
 MOST = 64
-"""How many marks may have snapshots here at a time."""
+"""At most this many markers may have snapshots on one node."""
 _STEP_S = 0.05
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What a mark asks of the nodes. shards: by number of a node, the shards of the database that it is to show.
+    """A `Request` is the payload of a marker.
 
-    beside: other shards that parts on any of these read, too.
+    `shards` maps each node number to the database shards that the node is to read. `beside` lists further shards that a
+    part on any of these also reads.
     """
 
     shards: Mapping[int, Collection[int]]
     beside: Collection[int] = ()
 
     def encode(self) -> bytes:
-        """As bytes, for the log."""
+        """Serialize the request for the Raft log."""
         shards = {str(node): sorted(numbers) for node, numbers in self.shards.items()}
         return json.dumps([shards, sorted(self.beside)]).encode()
 
     @classmethod
     def decode(cls, data: bytes) -> Request:
-        """What `encode` was called on."""
+        """Deserialize the output of `encode`."""
         shards, beside = json.loads(data)
         return cls({int(node): numbers for node, numbers in shards.items()}, beside)
 
 
 @dataclass(eq=False, slots=True)
 class _Snapshots:
-    """Those of one mark, by shard. expire: called when nobody has come to hold them in time.
+    """These are the snapshots of one marker, by shard.
 
-    taken: set when they are there, or `error` says why not. given_up: set when nobody needs them any more. in_use: the
-    shards on which a part runs.
+    `expire` is called if they are not claimed in time. `taken` is set once they exist or `error` is known. `given_up`
+    is set when they are no longer needed. `in_use` has the shards on which a part is running.
     """
 
     expire: Callable[[], None]
@@ -88,35 +88,35 @@ class _Snapshots:
 
 
 class MarkedSnapshots:
-    """Those of one node. number: of the node. Safe for threads."""
+    """This class manages the marker snapshots of the node with the given `number`. It is thread-safe."""
 
     def __init__(self, gateway: Gateway, number: int) -> None:
         self._gateway = gateway
         self._number = number
         self._turns: dict[str, _Turn] = {}
         self._lock = threading.Lock()
-        """Guards what follows, and the connections in it."""
+        """This lock guards the following attributes, and the connections in them."""
         self._marks: dict[str, _Snapshots] = {}
         self._is_closed = False
 
     @property
     def count(self) -> int:
-        """How many marks have snapshots here, or will have."""
+        """Return the number of markers with existing or pending snapshots on this node."""
         return len(self._marks)
 
     def close(self) -> None:
-        """Give all up. To be called before the database is closed."""
+        """Release all snapshots. Call this before the database is closed."""
         with self._lock:
             self._is_closed = True
         for mark in list(self._marks):
             self._forget(mark)
 
-    # On the node that asks
+    # On the coordinating node
 
     def in_turn(self, mark: str, work: Callable[[], None], put: Callable[[], None], timeout_s: float) -> None:
-        """Put a mark into the log, and have some work done when it has its turn here. Raises errors.Error.
+        """Append a marker to the log with `put`, and run `work` when this node applies it. Raises errors.Error.
 
-        After an error the work is not being done, and will not be.
+        After an error, `work` is not running and will not start.
         """
         turn = self._turns[mark] = _Turn(work)
         try:
@@ -128,7 +128,7 @@ class MarkedSnapshots:
     # On every node, by the thread that applies the log
 
     def reached(self, mark: str, request: bytes) -> None:
-        """A mark has its turn: everything before it is applied here, and nothing behind it."""
+        """Handle a marker. All earlier log entries have been applied on this node, and no later ones."""
         turn = self._turns.get(mark)
         if turn is not None:
             turn.come()
@@ -136,7 +136,7 @@ class MarkedSnapshots:
         try:
             wanted = Request.decode(request)
         except (ValueError, TypeError):
-            return  # Another version has written it. Whoever asks finds no snapshots here.
+            return  # Another version wrote the request. The coordinator will find no snapshots here.
         numbers = wanted.shards.get(self._number, ())
         if numbers and not self._is_closed:
             self._take(mark, numbers, wanted.beside)
@@ -161,13 +161,13 @@ class MarkedSnapshots:
             found.error = as_error(error)
         found.taken.set()
 
-    # On the nodes that help
+    # On the other participating nodes
 
     @contextmanager
     def held(self, mark: str, timeout_s: float) -> Iterator[threading.Event]:
-        """Keep the snapshots of a mark while the block runs. Raises errors.Error if they are not there in time.
+        """Retain the snapshots of a marker while the block runs. Raises errors.Error if they are not taken in time.
 
-        The event that it gives is set when nobody needs them any more: then the block is to end.
+        The block should end once the yielded event is set, which means that the snapshots are no longer needed.
         """
         found = self._snapshots(mark)
         interruption.watchdog.forget(found)
@@ -185,16 +185,15 @@ class MarkedSnapshots:
             self._forget(mark)
 
     def give_up(self, mark: str) -> None:
-        """Nobody needs the snapshots of a mark any more. It never waits."""
+        """Signal that the snapshots of a marker are no longer needed. This never blocks."""
         found = self._marks.get(mark)
         if found is not None:
             found.given_up.set()
 
     def read(self, mark: str, number: int, query: bytes) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query on the snapshot of a shard, and None whenever there are none for a while.
+        """Yield the rows of a query on a shard's snapshot, and None periodically while waiting. Raises errors.Error.
 
-        query: operations, of which the last one is the query, and those before it set settings. Raises errors.Error.
-        Closing it stops the query.
+        `query` encodes operations that apply settings, followed by the query itself. Closing the generator stops it.
         """
         *before, asked = decode(query)
         with self._lock:
@@ -215,7 +214,7 @@ class MarkedSnapshots:
                     found.connections[number].close()
 
     def _snapshots(self, mark: str) -> _Snapshots:
-        """What there is of a mark, or will be."""
+        """Return the entry of a marker, and create it if necessary."""
         with self._lock:
             found = self._marks.get(mark)
             if found is None:
@@ -224,7 +223,7 @@ class MarkedSnapshots:
             return found
 
     def _forget(self, mark: str) -> None:
-        """Let go of the snapshots of a mark. Those that are in use stop, and are closed by who uses them."""
+        """Release the snapshots of a marker. Those in use are interrupted, and their reader closes them."""
         with self._lock:
             found = self._marks.pop(mark, None)
             if found is None:
@@ -239,7 +238,7 @@ class MarkedSnapshots:
 
 
 class _Turn:
-    """Something that is to be done when a mark has its turn, for a thread that waits."""
+    """This is a callback that runs when a marker is applied, on behalf of a waiting thread."""
 
     def __init__(self, work: Callable[[], None]) -> None:
         self._work = work
@@ -249,18 +248,18 @@ class _Turn:
         self._error: Exception | None = None
 
     def come(self) -> None:
-        """Do it, unless nobody waits any more."""
+        """Run the callback, unless the thread has stopped waiting."""
         with self._lock:
             if self._is_over:
                 return
             try:
                 self._work()
-            except Exception as error:  # Raised again where it is waited for.
+            except Exception as error:  # The waiting thread re-raises it.
                 self._error = error
         self._done.set()
 
     def wait(self, timeout_s: float) -> None:
-        """Return when it is done. Raises what it has raised, QueryCanceledError, or OperationalError after the time."""
+        """Wait until the callback has run. Raises its exception, QueryCanceledError, or OperationalError on timeout."""
         ends_at = time.monotonic() + timeout_s
         try:
             while not self._done.wait(_STEP_S):
@@ -279,7 +278,7 @@ class _Turn:
 
 
 class _Part:
-    """A part of another node's query, which a thread of its own runs."""
+    """A `_Part` runs one part of another node's query in a dedicated thread."""
 
     def __init__(
         self, connection: duck.Connection, number: int, before: list[Operation], asked: Operation
@@ -293,17 +292,17 @@ class _Part:
         self._thread = start_thread(self._run, name=f"duckraft-part-{number}")
 
     def batches(self) -> Iterator[pa.RecordBatch | None]:
-        """Those that come, and None after each while without one. Raises what the query has raised."""
+        """Yield the query's batches, and None after each interval without one. Raises the query's error."""
         while (batch := self._channel.take(SIGN_S)) is not None or not self._channel.has_ended:
             yield batch
         if self._error is not None:
             raise self._error
 
     def stop(self) -> None:
-        """End it, wherever it is."""
+        """Interrupt the query, and wait for its thread to end."""
         self._channel.close()
         while self._thread.is_alive():
-            duck.interrupt(self._connection)  # Between two of its statements this does nothing.
+            duck.interrupt(self._connection)  # An interrupt has no effect between two statements.
             self._thread.join(_STEP_S)
 
     def _run(self) -> None:

@@ -1,11 +1,11 @@
-"""Queries that are answered from the result cache, and those whose answers go into it.
+"""This module answers queries from the result cache, and fills it.
 
-An answer is kept with how often each shard that it depends on had been changed *before* its query began. While these
-numbers, the definitions and the settings are the same, no commit has come since, and the query would read the same
-rows. So nobody who writes needs to know of the cache. For distributed tables, each group counts as one shard.
-Promises: an answer from here is one that running the query now could give, in the same form.
-Leaves to others: whether the client may, and whether this node is far enough for it: both are asked before
-(`dispatch/pipeline.py`); which texts can be kept (`cacheable.py`).
+An entry records the write count that each of its shards had *before* the query began. While these counts, the schema
+and the settings are unchanged, nothing has committed since, and the query would read the same rows. Writers therefore
+need not know about the cache. For distributed tables, each group counts as one shard.
+
+A cached result is one that running the query now could return, in the same format. Privileges and read consistency are
+checked earlier (`dispatch/pipeline.py`), and `cacheable.py` decides which queries can be cached.
 """
 
 from __future__ import annotations
@@ -44,13 +44,16 @@ from .queries import known_shard
 _QUERY_VERBS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES", "PIVOT", "UNPIVOT", ""})
 """A query in parentheses has no verb."""
 _PLAIN = (type(None), bool, int, str, bytes, Decimal, UUID, date, datetime, time, timedelta)
-"""Types of parameters whose `repr` tells all of a value. Their subclasses need not."""
+"""The `repr` of these parameter types identifies a value completely. That of a subclass may not."""
 _SHAPES = 1024
 
 
 @dataclass(frozen=True, slots=True)
 class _Asked:
-    """A query whose answer may be kept. query: as in a `Key`. definitions, settings: how often these had changed."""
+    """This describes a cacheable query.
+
+    `query` is its text as in a `Key`. `definitions` and `settings` are the versions of the schema and of the settings.
+    """
 
     query: str
     reads: Reads
@@ -59,7 +62,7 @@ class _Asked:
 
 
 class _Known:
-    """What was found out for all sessions of a database. reads: by version of the catalog and shape of the text."""
+    """This caches analyses for all sessions of a database. `reads` is keyed by catalog version and statement shape."""
 
     def __init__(self, _gateway: Gateway) -> None:
         self.reads: BoundedCache[tuple[int, bool, str], Reads] = BoundedCache(_SHAPES)
@@ -74,7 +77,7 @@ def run_cached(
     run: Callable[[], Result],
     group_versions: Callable[[], Hashable | None],
 ) -> Result:
-    """The result of any statement, from the cache if it is there. run: runs it. Raises errors.Error."""
+    """Return a statement's result from the cache if possible, and otherwise from `run`. Raises errors.Error."""
     if statement.verb not in _QUERY_VERBS:
         return run()
     asked = _asked(context, statement.written, parameters)
@@ -98,7 +101,7 @@ def run_cached(
     cache.count("miss")
     homes = {home for table in asked.reads.tables if not groups for home in table.homes}
     before = {home: gateway.versions.changes(home) for home in homes}
-    context.execution.plan = None  # Another query of the same statement may have left its own.
+    context.execution.plan = None  # An earlier query of the same statement may have left its plan here.
     result = run()
     needed = _needed(context, statement.written, parameters, homes) if homes else homes
     shards = tuple((home, changes) for home in needed if (changes := before[home]) is not None)
@@ -120,7 +123,7 @@ def run_cached(
     result.copy_to(copy)
     if not was_taken:
         return result
-    # Its reader will not pass the rows through the copy: they are read for it.
+    # This reader would bypass the copy, so read the rows ahead for it.
     if (answer := _read_ahead(result, copy)) is not None:
         return answer.result()
     put(Entry(None, is_large=True))
@@ -128,7 +131,7 @@ def run_cached(
 
 
 def told(context: Context, cache: ResultCache, sql: str, parameters: Parameters) -> str:
-    """What the cache would do for a query now, for EXPLAIN. Raises errors.Error."""
+    """Describe for EXPLAIN what the cache would do with a query now. Raises errors.Error."""
     asked = _asked(context, sql, parameters)
     if isinstance(asked, str):
         return f"bypass ({asked})"
@@ -141,7 +144,7 @@ def told(context: Context, cache: ResultCache, sql: str, parameters: Parameters)
 
 
 def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
-    """A query as the cache knows it, or why it has nothing to do with it. Raises errors.Error."""
+    """Return the cache's description of a query, or the reason why it bypasses the cache. Raises errors.Error."""
     gateway = context.gateway
     if why_not := _why_not_now(context):
         return why_not
@@ -172,7 +175,7 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
 
 
 def _why_not_now(context: Context) -> str:
-    """Why a session may see something else than others do, or must run its queries."""
+    """Return why the session's current state requires bypassing the cache, or "" if it does not."""
     transaction = context.connections.transactions.current
     if context.own_settings.get("result_cache") == "off":
         return "result_cache is off"
@@ -191,7 +194,7 @@ def _why_not_now(context: Context) -> str:
 
 
 def _definitions(gateway: Gateway) -> Hashable | None:
-    """What stands for the definitions in force, and all else that the write lock guards; None while they change."""
+    """Return a version of the schema and all else that the write lock guards, or None while that is changing."""
     turns, catalog = gateway.write_lock.turns.count, gateway.catalog
     if turns is None or catalog.uncommitted is not None:
         return None
@@ -213,7 +216,7 @@ def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
 
 
 def _settings(context: Context, changes: int) -> str:
-    """What stands for the values of a session's settings. changes: how often anybody has changed one."""
+    """Return a digest of the session's settings. `changes` counts the setting changes of all sessions."""
     known = context.gateway.shared(_Known).settings
     found = known.get(context)
     if found is None or found[0] != changes:
@@ -222,13 +225,13 @@ def _settings(context: Context, changes: int) -> str:
 
 
 def _text_of(value: object) -> str | None:
-    """A text that only this value has, with its type; None if there is none."""
+    """Return a string that uniquely identifies a value and its type, or None if there is none."""
     if type(value) is float:
         return f"float({struct.pack('d', value).hex()})"  # NaN has a sign, too.
     if type(value) in _PLAIN:
         try:
             return f"{value!r}{value.utcoffset() if isinstance(value, (datetime, time)) else ''}"
-        except ValueError:  # Python writes no number of thousands of digits.
+        except ValueError:  # Python refuses to format an integer with thousands of digits.
             return None
     parts: list[object]
     if type(value) is duck.Value:
@@ -244,17 +247,17 @@ def _text_of(value: object) -> str | None:
 
 
 def _form(wants: WantsArrow | None) -> Hashable:
-    """What tells kinds of readers apart. What one says to the columns is compared, too."""
+    """Return the part of a cache key that identifies the kind of reader. Its format choice is compared separately."""
     if isinstance(wants, Always):
         return type(wants).__name__, tuple(wants.types), wants.is_exact
     return getattr(wants, "__code__", type(wants).__name__)
 
 
 def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int]) -> set[int]:
-    """Those of the shards with its tables on which the answer of the query that was just started depends."""
+    """Return the shards among `homes` that the result of the query just started depends on."""
     execution = context.execution
     if execution.plan is not None:
-        # What statistics have left out may get rows that count.
+        # A shard that statistics have pruned may later receive matching rows.
         read = {*execution.shards, *(number for number, _ in execution.plan.left_out)}
     elif (shard := known_shard(context, sql, parameters)) is not None:
         read = {shard}
@@ -264,7 +267,7 @@ def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int])
 
 
 def _holds(gateway: Gateway, entry: Entry) -> bool:
-    """Whether an answer is still that of its query. Who reads a shard that has failed is to hear of it."""
+    """Return whether an entry is still valid. It is not if a shard has failed, since the reader must get that error."""
     stores = gateway.transactions.stores
     return gateway.versions.unchanged(entry.shards) and all(
         number in stores and stores[number].failure is None for number, _ in entry.shards
@@ -272,14 +275,14 @@ def _holds(gateway: Gateway, entry: Entry) -> bool:
 
 
 def _read_ahead(result: Result, copy: Copy) -> Answer | None:
-    """Read a result for its copy, and close it: the answer, if there is one. Raises QueryCanceledError."""
+    """Read a result into its copy and close it. Return the cached answer, if any. Raises QueryCanceledError."""
     try:
         while copy.is_whole and result.fetchmany(BATCH_ROWS):
             pass
     except QueryCanceledError:
         raise
     except Error:
-        pass  # Its reader gets it, and at the row where it belongs.
+        pass  # The query runs again, and its reader gets the error at the right row.
     finally:
         result.close()
     return copy.answer

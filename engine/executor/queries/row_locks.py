@@ -1,10 +1,11 @@
-"""Runs SELECT … FOR UPDATE and FOR SHARE.
+"""This module runs SELECT … FOR UPDATE and FOR SHARE.
 
-The query runs, the keys of its rows are locked, and it runs again as long as others may have changed rows between its
-snapshot and the last lock: in the end every row it gives was locked before it was read. With SKIP LOCKED more rows are
-read than LIMIT wants, and those that others hold are left out. Locks on rows that are not given in the end are given
-back.
-Leaves to others: which queries can do this, and how a row's key is found (`lockable_rows.py`).
+The query runs, and the keys of its rows are locked. It is repeated as long as another transaction may have written
+between its snapshot and the last lock, so every returned row is current under its lock. With SKIP LOCKED, more rows
+than the LIMIT are read, and rows locked by other transactions are omitted. Locks on rows that are not returned are
+released.
+
+`lockable_rows.py` decides which queries are supported, and finds the key of each row.
 """
 
 from __future__ import annotations
@@ -31,17 +32,17 @@ from . import queries
 from .lockable_rows import LockingQuery, LockTarget, locking_query
 
 _MORE = 16
-"""Rows that are read beyond those wanted, since others may hold some; four times as many each time they do not do."""
+"""This many extra rows are read in case some are locked. The number quadruples whenever it is too small."""
 
 _Place = tuple[LockTarget, int, tuple[Any, ...] | None]
 
 
 def select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """A query that may end with FOR UPDATE or FOR SHARE. Raises errors.Error."""
+    """Run a query that may end with FOR UPDATE or FOR SHARE. Raises errors.Error."""
     locking = statement.row_locks
     if locking is None:
         return queries.run_query(context, statement, parameters)
-    context.wants_arrow = None  # The rows are read here, for their locks.
+    context.wants_arrow = None  # The rows are read here in order to lock them.
     query = locking_query(context.gateway, locking, parameters)
     transactions = context.connections.transactions
     with transactions.changing(statement.text) as transaction:
@@ -57,7 +58,7 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
 
 @dataclass(slots=True)
 class _Locking:
-    """One such statement at work. locked: the places that it has locked so far."""
+    """This is one execution of a locking query. `locked` has the keys and shards that it has locked so far."""
 
     context: Context
     query: LockingQuery
@@ -67,7 +68,7 @@ class _Locking:
     locked: set[_Place] = field(default_factory=set)
 
     def run(self) -> tuple[Sequence[Column], list[Row]]:
-        """The columns and the rows that the user sees, all locked."""
+        """Lock the query's rows, and return the columns and rows that the user sees."""
         more = _MORE
         while True:
             count = None if self.query.wanted is None else self.query.wanted + more
@@ -97,7 +98,7 @@ class _Locking:
             return result.columns, result.fetchall()
 
     def _lock(self, found: list[Row]) -> list[Row]:
-        """Lock rows in their order until there are as many as wanted; those that had to be skipped are left out."""
+        """Lock rows in order until there are enough, and return them without the skipped ones."""
         if all(target.lock.wait is not Wait.SKIP for target in self.query.targets):
             self._take(place for row in found for place in self._places(row))
             return found
@@ -116,7 +117,7 @@ class _Locking:
                 yield target, shard, key
 
     def _take(self, places: Iterable[_Place]) -> bool:
-        """Lock those that are not locked yet; False if one was skipped."""
+        """Acquire the locks that are not yet held. Return False if one was skipped."""
         new = [place for place in dict.fromkeys(places) if place not in self.locked]
         for participant, rows, lock in self._batches(new):
             if not participant.lock(rows, shared=lock.shared, wait=lock.wait.value):
@@ -134,13 +135,13 @@ class _Locking:
                 yield participant, LockedRows(target.table, (), keys), target.lock
 
     def _give_back(self, rows: list[Row]) -> None:
-        """Give up what was locked for rows that are not given after all."""
+        """Release the locks that the returned `rows` do not need."""
         needed = {place for row in rows for place in self._places(row)}
         for participant, unneeded, lock in self._batches(self.locked - needed):
             participant.unlock(unneeded, shared=lock.shared)
 
     def _changes(self) -> list[tuple[int, int | None]]:
-        """For each shard of the locked tables how often it was changed; None where that is not known."""
+        """Return each shard of the locked tables with its write count, which is None if unknown."""
         if any(target.table.is_distributed for target in self.query.targets):
             return [(0, None)]
         versions = self.context.gateway.versions
@@ -148,7 +149,8 @@ class _Locking:
         return [(shard, versions.changes(shard)) for shard in sorted(shards)]
 
     def _is_still(self, before: list[tuple[int, int | None]]) -> bool:
-        """Whether nothing was committed since, so that what was read is what was locked."""
+        """Return whether nothing has committed since `before`, so that the rows read are the rows locked."""
         if self.transaction.isolation is Isolation.REPEATABLE_READ:
-            return True  # It sees the same again. What others have changed was found out by locking it.
+            # A repeat would see the same rows, and locking has already detected concurrent writes.
+            return True
         return all(count is not None for _, count in before) and before == self._changes()

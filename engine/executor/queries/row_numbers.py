@@ -1,6 +1,6 @@
-"""Statements that name `rowid`, over the shards as the session's transaction has left them.
+"""This module rewrites statements that reference `rowid` to read the shards as the session's transaction sees them.
 
-Leaves to others: what the numbers are, and which tables get them (`planner/row_numbers.py`).
+`planner/row_numbers.py` defines the numbers, and which tables get them.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from ..context import Context
 
 
 def with_rowids(context: Context, sql: str) -> str:
-    """The text that runs on the gateway's connection for a statement; the same one if it means no rowid of a table.
+    """Return a statement's SQL for the gateway connection, or `sql` itself if it references no table's rowid.
 
-    Of a transaction that has written it is asked inside `own_rows.changing_own`. Raises errors.Error.
+    If the transaction has written, call this inside `own_rows.changing_own`. Raises errors.Error.
     """
     catalog = context.gateway.placed
     if "rowid" not in sql.lower() or not catalog.tables:
         return sql
-    from ...planner.row_numbers import with_row_numbers  # Late: it needs the planner.
+    from ...planner.row_numbers import with_row_numbers  # Imported lazily: it needs the planner.
 
     if NUMBERED in sql and is_coordinator(context.gateway, context.client):
         return _expanded(context, sql)
@@ -27,7 +27,7 @@ def with_rowids(context: Context, sql: str) -> str:
 
 
 def _expanded(context: Context, sql: str) -> str:
-    """A coordinator's text with the rows of a table in the place of each `NUMBERED("schema"."table")`."""
+    """Replace each `NUMBERED("schema"."table")` in a coordinator's SQL with the numbered rows of that table."""
     from ...planner.row_numbers import numbered_rows
 
     lexemes = significant(sql)
@@ -42,7 +42,7 @@ def _expanded(context: Context, sql: str) -> str:
 
 
 def created_with_rowids(context: Context, sql: str) -> str:
-    """The same for a CREATE TABLE, which may have clauses of ours before its query."""
+    """Apply `with_rowids` to the query of a CREATE TABLE, which duckraft's own clauses may precede."""
     query = parse_create_table(sql).query if "rowid" in sql.lower() else None
     if query is None:
         return sql

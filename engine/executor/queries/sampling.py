@@ -1,7 +1,7 @@
-"""Selectivities and distinct counts for the exchange stage are measured on samples of the shards.
+"""This module measures selectivities and distinct counts for the exchange stage, on samples of the shards.
 
-Promises: a question is asked once for each version and size class of a table. One that fails, or that would have to
-wait for the session's own transaction, has no answer; it never fails the query.
+Each sampling query runs once per version and size class of a table. If it fails, or would have to wait for the
+session's own transaction, it yields no estimate. It never fails the user's query.
 """
 
 from __future__ import annotations
@@ -20,26 +20,27 @@ if TYPE_CHECKING:
 
 _CAPACITY = 8192
 _WORTH_SAMPLING_ROWS = 10_000
-"""If no table of a query is larger, any plan is faster than asking for a better one."""
+"""If no table of a query is larger than this, any plan is faster than sampling for a better one."""
 _SELECTIVITY_ROWS = 200_000
 _DISTINCT_ROWS = 2_000_000
-"""The rows of a table that a shard looks at. Distinct values are hard to tell from few."""
+"""Each shard samples this many rows. Distinct counts are hard to estimate from a small sample."""
 
 Counts = tuple[int, int]
-"""The rows that a shard has looked at, and what it has counted among them."""
+"""This is the number of rows that a shard has sampled, and what it has counted among them."""
 Question = Callable[[int, str], str]
-"""It returns the query that counts in a shard, given its number and the name of the table there."""
+"""This function returns the sampling query for a shard, given its number and the table's name there."""
 
 
 def _answers(_gateway: Gateway) -> BoundedCache[Hashable, list[Counts] | None]:
-    """A database caches what its shards have counted."""
+    """Create a database's cache of sample counts."""
     return BoundedCache(_CAPACITY)
 
 
 class Samples:
-    """The planner's `Statistics` for one statement. tables: those that it reads, as they are planned.
+    """This class implements the planner's `Statistics` for one statement.
 
-    is_complete: whether no question was left out that could be asked another time.
+    `tables` are the tables that it reads, as the planner sees them. `is_complete` is false if a sampling query was
+    skipped that could run at another time.
     """
 
     def __init__(self, context: Context, tables: Sequence[Table]) -> None:
@@ -53,15 +54,15 @@ class Samples:
         return self._context.gateway.statistics.rows(table, shard)
 
     def size_classes(self) -> tuple[int, ...]:
-        """Numbers that change when a table has grown or shrunk enough to deserve other plans."""
+        """Return numbers that change when a table has grown or shrunk enough to warrant a new plan."""
         return tuple(self.rows(table).bit_length() for table in self._tables)
 
     def rows(self, table: Table) -> int:
-        """As `Statistics.rows`."""
+        """Implement `Statistics.rows`."""
         return sum(self.shard_rows(table, shard) for shard in range(table.strategy.shard_count))
 
     def selectivity(self, table: Table, condition: str) -> float | None:
-        """As `Statistics.selectivity`."""
+        """Implement `Statistics.selectivity`."""
         counts = self._counts(table, f"count(*) FILTER (WHERE {condition})", _SELECTIVITY_ROWS)
         if counts is None:
             return None
@@ -70,12 +71,12 @@ class Samples:
         return kept / max(1, self.rows(table))
 
     def distinct(self, table: Table, expressions: Sequence[str], condition: str) -> float | None:
-        """As `Statistics.distinct`."""
+        """Implement `Statistics.distinct`."""
         measure = f"approx_count_distinct(system.main.hash({', '.join(expressions)}))"
         counts = self._counts(table, measure + (condition and f" FILTER (WHERE {condition})"), _DISTINCT_ROWS)
         if counts is None:
             return None
-        # Values that repeat often have all been seen, at every shard. Of the others there are more with each row.
+        # Frequent values all appear in every shard's sample. The number of rare values grows with the row count.
         are_rare = any(found * 50 > seen for seen, found in counts)
         each = [
             found * max(1.0, self.shard_rows(table, shard) / max(1, seen)) if are_rare else found
@@ -85,11 +86,11 @@ class Samples:
         return sum(each) if has_key or any(found * 2 > seen for seen, found in counts) else max(each)
 
     def source_rows(self, relation: str) -> int | None:
-        """As `Statistics.source_rows`."""
+        """Implement `Statistics.source_rows`."""
         return self._context.binder.estimated_rows(f"FROM {relation}")
 
     def _counts(self, table: Table, measure: str, most_rows: int) -> list[Counts] | None:
-        """An aggregate over a sample of each shard."""
+        """Compute an aggregate over a sample of each shard. Return None if sampling is skipped or fails."""
         if max(map(self.rows, (table, *self._tables))) < _WORTH_SAMPLING_ROWS:
             return None
 
@@ -116,7 +117,7 @@ class Samples:
         return counts
 
     def _ask(self, table: Table, question: Question) -> list[Counts] | None:
-        """Put a question to each shard of a table."""
+        """Run a sampling query on each shard of a table."""
         return self._ask_gateway(
             question(shard, shard_table(table, shard)) for shard in range(table.strategy.shard_count)
         )

@@ -1,7 +1,7 @@
-"""Counts the rows that the fragments of a streamed plan scan and match, wherever they run, for EXPLAIN ANALYZE.
+"""This module counts the rows that streamed fragments scan and match, wherever they run, for EXPLAIN ANALYZE.
 
-A fragment runs once, with DuckDB's profiler on. Another node then reports its counts in answer to `LAST_SCANS`.
-If a fragment stops early or its node reports nothing, there are no totals, because they would be too low.
+A fragment runs once, with DuckDB's profiler on. Another node then reports its counts in answer to `LastScans`. If a
+fragment stops early or its node reports nothing, there are no totals, because they would be too low.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ _runs: ContextVar[list[FragmentRun] | None] = ContextVar("duckraft_fragment_runs
 
 
 class FragmentRun:
-    """One run of a fragment on a shard or in a group. Its `scans` are None until it has reported them."""
+    """This is one run of a fragment on a shard or in a group. Its `scans` are None until it has reported them."""
 
     def __init__(self) -> None:
         self.scans: Scans | None = None
 
     @contextmanager
     def profiling(self, connection: duck.Connection) -> Iterator[None]:
-        """Surround a run in this process. The connection may be the session's own, so its setting is restored."""
+        """Profile a run in this process. The connection may be the session's own, so its setting is restored."""
         ((was_on,),) = duck.rows(connection, "SELECT system.main.current_setting('enable_profiling')")
         if not was_on:
             duck.execute(connection, PROFILING_ON)
@@ -75,6 +75,6 @@ def scans_of(runs: Sequence[FragmentRun]) -> Scans:
 
 
 def scans_answer(connection: duck.Connection) -> list[str]:
-    """Return the values with which a node answers `LAST_SCANS`: one, or none if the connection has no profile."""
+    """Return the values with which a node answers `LastScans`: one, or none if the connection has no profile."""
     scans = last_scans(connection)
     return [] if scans is None else [json.dumps([(*key, *astuple(scan)) for key, scan in scans.items()])]

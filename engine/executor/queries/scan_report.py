@@ -1,4 +1,4 @@
-"""The lines of EXPLAIN ANALYZE that compare the rows scanned in each large table with those that matched."""
+"""This module writes the EXPLAIN ANALYZE lines that compare the scanned and matched rows of each large table."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from ...types import quote_identifier
 _REPORTED_ROWS = 10_000
 _WASTEFUL_SHARE = 0.1
 _WASTEFUL_ROWS = 2 * duck.ROW_GROUP_ROWS
-"""In any order, the rows of one key can be in two row groups of each shard."""
+"""However a table is sorted, the rows of one key can span two row groups of each shard."""
 
 
 def scan_values(catalog: Catalog, plan: Plan, sql: str, scans: Scans) -> list[Values]:

@@ -1,16 +1,18 @@
-"""The streamed binding: each fragment runs on connections of its own to its shards, and its rows come as Arrow.
+"""This module implements the streamed binding: fragments run on per-shard connections, and return Arrow.
 
-A fragment is offered to the gateway's DuckDB as a relation; every scan of it runs the fragment anew, a few shards at a
-time. Every fragment of a plan that has several is read before the merge begins: of a stream DuckDB does not know how
-many rows it has, and takes it for one row when it orders joins. Its rows stay in memory as Arrow if they are few. Many,
-and what a move brings, are kept in a table of a database in memory, which DuckDB spills to disk if it must, until the
-statement ends; the database is the table's own, since only a new one is seen by transactions that have begun.
-Promises: all shards are read as of one moment. A few batches for each scan are in flight, no more. The first error of
-any shard ends the statement, and is the one that the user sees. What was opened or registered is gone after `close`.
-Other nodes of a cluster may read some of the shards (`replica_scan.py`). Then nothing is moved: each node has what a
-move would bring. Groups of nodes have only what is theirs, and bring each other the rest.
-Leaves to others: what is moved, and why (`planner/distributed`); types that Arrow changes
-(`gateway/connections/transport.py`).
+A fragment is registered with the gateway's DuckDB as a relation. Every scan of it runs the fragment again, a few shards
+at a time. If a plan has several fragments, all are materialized before the merge begins, because DuckDB estimates a
+stream at one row when it orders joins. Small results stay in memory as Arrow. Large ones, and the rows of exchanges,
+are stored until the statement ends in an in-memory database, which DuckDB can spill to disk. Each such table gets a
+database of its own, since open transactions see a new table only in a new database.
+
+All shards are read from a consistent snapshot. Only a few batches per scan are in flight. The first error of any shard
+ends the statement, and is the one reported. `close` releases everything that was opened or registered.
+
+Other nodes of a cluster may read some of the shards (`replica_scan.py`). They exchange nothing, since each has all
+rows. Replication groups have only their own rows, and exchange the rest.
+
+`planner/distributed` plans the exchanges, and `gateway/connections/transport.py` handles types that Arrow changes.
 """
 
 from __future__ import annotations
@@ -51,50 +53,50 @@ if TYPE_CHECKING:
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
 SHARDS_AT_ONCE = 4
-"""How many shards one scan reads at the same time; the others wait for their turn."""
+"""One scan reads at most this many shards per node concurrently."""
 
 _DESTINATION = "__duckraft_destination"
 
 
 class Elsewhere(Protocol):
-    """Who reads shards that this process does not read itself: other nodes (`replica_scan.py`), or groups of nodes.
+    """This is the interface to remote readers of shards: other nodes (`replica_scan.py`), or replication groups.
 
-    Shards are those of the database, but for `text` and `lanes`.
+    Shard numbers are those of the database, except in `text` and `lanes`, where they are the fragment's.
     """
 
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """Take snapshots of these shards; this process's connections to them, if it has the files."""
+        """Take snapshots of these shards, and return the local connections to those whose files this process has."""
         ...
 
     def text(self, fragment: Fragment, shard: int) -> str:
-        """What is run for a shard of a fragment."""
+        """Return the SQL to run for one shard of a fragment."""
         ...
 
     @property
     def are_apart(self) -> bool:
-        """Whether each has only what is its own, and one session by which it is read."""
+        """Return whether each reader has only its own rows, and is read through a single session."""
         ...
 
     def bring(self, fragment: Fragment) -> None:
-        """See to it that those who read a fragment have what its moves bring. Raises errors.Error."""
+        """Deliver the rows of a fragment's exchanges to its readers. Raises errors.Error."""
         ...
 
     def stand_in(self, fragment: Fragment) -> str:
-        """A text that has the columns of a fragment in this process, and its rows if those are here."""
+        """Return local SQL that has the columns of a fragment, and also its rows if they are local."""
         ...
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
-        """The shards of a fragment by who reads them."""
+        """Group the shards of a fragment by their reader."""
         ...
 
     def node_of(self, shard: int) -> str:
-        """The name of who reads a shard."""
+        """Return the name of the node or group that reads a shard."""
         ...
 
     def is_elsewhere(self, shard: int) -> bool:
-        """Whether this process does not read a shard."""
+        """Return whether another process reads a shard."""
         ...
 
     def rows(
@@ -106,23 +108,23 @@ class Elsewhere(Protocol):
         here: Callable[[], Generator[pa.RecordBatch]],
         run: FragmentRun | None,
     ) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query on a shard, and None now and then. Raises errors.Error.
+        """Yield the rows of a query on a shard, and None periodically while waiting. Raises errors.Error.
 
-        here: reads them here. run: receives the counts of the query's scans.
+        `here` reads the rows locally. `run` receives the query's scan counts.
         """
         ...
 
     def close(self) -> None:
-        """Nothing more is read. Closing twice is fine."""
+        """End all reading. This is idempotent."""
         ...
 
 
 class Streams:
-    """What one statement streams. Made for one execution of one plan; `close` must be called in the end.
+    """This class manages the streams for one execution of a plan. The caller must call `close`.
 
-    stays: whether a table cannot be streamed: fragments that read it are read where they are attached.
-    numbers: the database's shards that it reads. spread: the other nodes that help, if any do. failure: the first error
-    of a shard, or the cancellation, if there was one. forms: those that are known of the plan's fragments.
+    `stays` returns true for a table that cannot be streamed, whose fragments read the attached shards instead.
+    `numbers` are the database shards to read, and `spread` the remote readers, if any. `forms` caches the fragments'
+    schemas. `failure` is the first error of a shard, or the cancellation.
     """
 
     def __init__(
@@ -143,13 +145,13 @@ class Streams:
         self._connections = connections
         self._gateway = connections.gateway
         self._parameters = parameters
-        self._context = contextvars.copy_context()  # Here: DuckDB asks for a scan in a thread of its own.
+        self._context = contextvars.copy_context()  # Copy it now: DuckDB starts scans from its own threads.
         self._lock = threading.Lock()
         self._closed = False
         self._registered: list[str] = []
         self._views: list[str] = []
         self._tables: dict[str, str] = {}
-        """What has the rows of a move, or of a fragment that is kept."""
+        """This maps each exchange and materialized fragment to the table that stores its rows."""
         self._databases: list[str] = []
         self._channels: list[Channel[pa.RecordBatch]] = []
         self._threads: list[threading.Thread] = []
@@ -161,15 +163,15 @@ class Streams:
         connections.on_interrupt.add(self.interrupt)
 
     def bind(self, plan: Plan) -> str:
-        """The merge SQL of a plan over its fragments, whose moves have been done. Raises errors.Error."""
+        """Run a plan's exchanges, and return its merge SQL over the bound fragments. Raises errors.Error."""
         fragments = plan.fragments()
         kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
         if plan.is_bound or (self._spread is not None and self._spread.are_apart):
-            kept = kept or _names_parts(plan)  # Of which each may be read twice at a time.
+            kept = kept or _names_parts(plan)  # A CTE may be scanned twice concurrently.
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
         if kept and not plan.copies and not plan.needs_statistics:
-            from ...storage.buffered import RowBuffer  # Late: it needs Arrow.
+            from ...storage.buffered import RowBuffer  # Imported lazily: it needs Arrow.
 
             buffer = RowBuffer(limit_bytes(self._connections))
         bound = {fragment.name: self._bound(fragment, kept, buffer) for fragment in fragments}
@@ -178,7 +180,7 @@ class Streams:
         return plan.merge_sql(lambda fragment: bound[fragment.name])
 
     def _substitute(self, copy: Fragment, relation: str) -> None:
-        """Have the view of a distributed table read a copy. Columns that were not copied are NULL."""
+        """Point the view of a distributed table at a copy. Columns that were not copied are NULL."""
         table = copy.routes[0].table
         copied = {column.name for column in self._forms[copy.name].columns}
         columns = ", ".join(
@@ -194,7 +196,7 @@ class Streams:
         duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
     def _bound(self, fragment: Fragment, kept: bool, buffer: RowBuffer | None) -> str:
-        """What stands for a fragment in the merge SQL. kept: its rows are read now, into the buffer or a table."""
+        """Return a fragment's relation for the merge SQL. With `kept`, materialize it in the buffer or a table."""
         relation, stream = self._relation(fragment)
         if stream is None:
             return relation
@@ -218,7 +220,7 @@ class Streams:
                 duck.interrupt(connection)
 
     def fail(self, error: Exception) -> None:
-        """End every stream because of this error, unless one came first. May be called from any thread."""
+        """End every stream, and record this error unless there is an earlier one. May be called from any thread."""
         with self._lock:
             self.failure = self.failure or error
             channels = list(self._channels)
@@ -226,7 +228,7 @@ class Streams:
             channel.close()
 
     def close(self) -> None:
-        """End every stream, wait for its threads, and take away what was registered. Closing twice is fine."""
+        """End every stream, join its threads, and remove what was registered. This is idempotent."""
         self._connections.on_interrupt.discard(self.interrupt)
         with self._lock:
             if self._closed:
@@ -255,7 +257,7 @@ class Streams:
 
     @contextmanager
     def _reader(self, shard: int | None) -> Iterator[duck.Connection]:
-        """A connection for as long as the block runs, which `interrupt` reaches. shard: None for the gateway."""
+        """Yield a connection to a shard, or to the gateway for None, that `interrupt` can cancel."""
         snapshot = None if shard is None else self._snapshots.get(shard)
         with self._connections.reader(shard) if snapshot is None else nullcontext(snapshot) as connection:
             with self._lock:
@@ -269,7 +271,7 @@ class Streams:
                     self._readers.discard(connection)
 
     def _relation(self, fragment: Fragment) -> tuple[str, _Relation | None]:
-        """A sub-select that gives the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
+        """Return a subquery for the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
         place = fragment.place(fragment.shards[0])
         are_apart = self._spread is not None and self._spread.are_apart
         if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
@@ -298,7 +300,7 @@ class Streams:
         return f"(SELECT {form.arrived} FROM {name})", stream
 
     def _move(self, move: Move) -> None:
-        """Bring a move's rows to where they are read."""
+        """Materialize the rows of an exchange for its destination shards."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
         for shard in move.destinations:
             name, source = _part(move, shard)
@@ -306,7 +308,7 @@ class Streams:
                 self._keep(name, source, *self._relation(source), number)
 
     def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
-        """Write the rows of a fragment's `_relation` into a table, whose name is returned. more: behind `SELECT *`."""
+        """Store the rows of a fragment's `_relation` in a table, and return its name. `more` follows `SELECT *`."""
         database = f"duckraft_kept_{uuid.uuid4().hex}"
         table = f"{database}.main.{quote_identifier(name)}"
         self._tables[name] = table
@@ -325,7 +327,7 @@ class Streams:
         return table
 
     def _moved(self, move: Move, shard: int) -> str:
-        """The rows that a move brought to a shard."""
+        """Return the relation with the rows that an exchange has delivered to a shard."""
         table = self._tables[_part(move, shard)[0]]
         if move.number_sql is None:
             return table
@@ -355,7 +357,7 @@ class Streams:
                     fragment, shard, select, schema, channel
                 ):
                     pass
-            except Exception as error:  # Raised again in the thread that runs the statement.
+            except Exception as error:  # The statement's thread re-raises it.
                 self.fail(error)
             finally:
                 channel.done()
@@ -375,12 +377,12 @@ class Streams:
                 for waiting in queues:
                     run = self._context.copy().run
                     self._threads.append(start_thread(run, read, waiting, name=f"duckraft-{fragment.name}"))
-        except Error as error:  # Raised again in the thread that runs the statement.
+        except Error as error:  # The statement's thread re-raises it.
             self.fail(error)
         return pa.RecordBatchReader.from_batches(schema, _arriving(channel, self))
 
     def _node(self, fragment: Fragment, shard: int) -> str:
-        """Who reads a shard of a fragment; empty for this node."""
+        """Return the name of the node that reads a fragment's shard, or "" if there are no remote readers."""
         return "" if self._spread is None else self._spread.node_of(fragment.place(shard))
 
     def _read(
@@ -391,7 +393,7 @@ class Streams:
         schema: pa.Schema,
         channel: Channel[pa.RecordBatch],
     ) -> bool:
-        """Send the rows of one shard. False if nobody wants more."""
+        """Send the rows of one shard to the channel. Return False if the channel was closed."""
         with work(fragment.name, shard) as done, closing(self._rows(fragment, shard, select)) as rows:
             done.bytes = 0
             for batch in rows:
@@ -409,7 +411,7 @@ class Streams:
         return True
 
     def _rows(self, fragment: Fragment, shard: int, select: str) -> Generator[pa.RecordBatch | None]:
-        """The rows of a fragment on one shard, wherever it is read; None now and then while there are none."""
+        """Return the batches of a fragment on a local or remote shard, with None periodically while waiting."""
         place, text = fragment.place(shard), self._sql(fragment, shard)
         sql, parameters = f"SELECT {select} FROM ({text})", parameters_in(text, self._parameters)
         run = counted_run()
@@ -425,10 +427,10 @@ class Streams:
 
 
 class _Relation:
-    """What DuckDB takes for a relation by Arrow's PyCapsule interface: every scan asks for a new stream.
+    """DuckDB scans this relation through Arrow's PyCapsule interface, and requests a new stream for every scan.
 
-    A pyarrow dataset would be scanned anew too, but DuckDB 2.0 leaves it to a dataset to filter its rows, and Arrow
-    compares NaN otherwise than DuckDB does.
+    A pyarrow dataset could also be rescanned, but DuckDB 2.0 leaves filtering to a dataset, and Arrow compares NaN
+    differently from DuckDB.
     """
 
     def __init__(self, schema: pa.Schema, scan: Callable[[], pa.RecordBatchReader]) -> None:
@@ -443,18 +445,18 @@ class _Relation:
 
 
 class StreamedRows:
-    """The rows of a merge over streams: fetched as from a connection, but with the streams' own errors."""
+    """This class fetches the rows of a merge over streams like a connection, but raises the streams' own errors."""
 
     def __init__(self, connection: duck.Connection, streams: Streams) -> None:
         self.connection = connection
         self._streams = streams
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
         return self._fetched(lambda: self.connection.fetchmany(size))
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left. Raises errors.Error."""
+        """Return all remaining rows. Raises errors.Error."""
         return self._fetched(self.connection.fetchall)
 
     def _fetched(self, fetch: Callable[[], list[Row]]) -> list[Row]:
@@ -477,14 +479,13 @@ def start(
 ) -> Result:
     """Start a plan over streams. Raises errors.Error, and so does reading the result.
 
-    stays: whether a table cannot be streamed. numbers: the database's shards that it reads. spread, forms: as in
-    `Streams`.
+    `Streams` describes `stays`, `numbers`, `spread` and `forms`.
     """
     connection = connections.gateway
     if plan.is_bound:
-        parameters = None  # It contains their values.
+        parameters = None  # A bound plan already contains their values.
     else:
-        # Each text gets the parameters that it uses: DuckDB would not notice one too many.
+        # Each text gets only the parameters that it uses, so DuckDB would not notice a surplus one.
         check_parameters(attached_sql(plan), parameters)
     duck.abandon(connection)
     moves = any(fragment.moves() for fragment in plan.fragments())
@@ -505,24 +506,24 @@ def start(
 
 
 def _part(move: Move, shard: int) -> tuple[str, Fragment]:
-    """Return the name and the source of the table in which a shard finds its rows of a move."""
+    """Return the name and the source of the table in which a shard finds its rows of an exchange."""
     if move.kind is MoveKind.MATERIALIZE:
         return f"{move.name}_{shard}", replace(move.source, shards=(shard,))
     return move.name, move.source
 
 
 def _stream_name(fragment: Fragment) -> str:
-    """The name under which a fragment's stream is registered."""
+    """Return the name under which a fragment's stream is registered."""
     return f"duckraft_{fragment.name}"
 
 
 def _repeats(plan: Plan) -> bool:
-    """Whether the merge SQL may scan the same fragment in many rounds."""
+    """Return whether the merge SQL may be recursive, and so scan the same fragment many times."""
     return any(isinstance(piece, str) and "RECURSIVE" in piece.upper() for piece in plan.merge)
 
 
 def _names_parts(plan: Plan) -> bool:
-    """Whether the merge SQL has common table expressions, which DuckDB may run wherever they are named."""
+    """Return whether the merge SQL may have CTEs, which DuckDB may evaluate once per reference."""
     return any(isinstance(piece, str) and "WITH" in piece.upper() for piece in plan.merge)
 
 
@@ -534,7 +535,7 @@ def _next(waiting: queue.SimpleQueue[int]) -> int | None:
 
 
 def _arriving(channel: Channel[pa.RecordBatch], streams: Streams) -> Iterator[pa.RecordBatch]:
-    """The batches of one scan; an end that is due to an error must not look like the end of the rows."""
+    """Yield the batches of one scan, then raise any failure so that it does not look like the end of the rows."""
     yield from channel
     if streams.failure is not None:
         raise streams.failure

@@ -1,8 +1,7 @@
-"""Statements that a cluster refuses for now: they are held, and tried again until it has a primary.
+"""This module retries statements that a cluster rejects while it has no primary.
 
-Promises: what is tried again has done nothing before. A cancel and `statement_timeout` end the waiting.
-Leaves to others: what is tried (`cluster/forwarding/forwarding.py`), finding a primary
-(`duckraft.engine.gateway.services.cluster`).
+Only attempts that had no effect are retried. A cancellation or `statement_timeout` ends the wait.
+`cluster/forwarding/forwarding.py` makes the attempts, and `duckraft.engine.gateway.services.cluster` finds the primary.
 """
 
 from __future__ import annotations
@@ -18,24 +17,24 @@ if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
 
 REFUSED = "57P03"
-"""What a node says that is not the primary, or no longer, and what whoever finds none says."""
+"""This SQLSTATE means that a node is not, or is no longer, the primary, or that no primary was found."""
 
 TURN_S = 0.25
-"""How long one attempt may wait for the cluster, before it is asked whether its statement must stop."""
+"""One attempt waits at most this long for the cluster before checking for cancellation."""
 
 _PAUSE_S = 0.01
-"""Between two attempts, for refusals that come at once."""
+"""This pause separates attempts that are rejected immediately."""
 
 _T = TypeVar("_T")
 
 
 def is_refusal(error: BaseException) -> bool:
-    """Whether a statement was refused before it did anything, because no primary was there to run it."""
+    """Return whether a statement was rejected without any effect because there was no primary."""
     return isinstance(error, Error) and error.sqlstate == REFUSED and error.outcome_known
 
 
 def refusal(message: str, detail: str | None = None) -> OperationalError:
-    """That a statement was not run for want of a primary."""
+    """Return the error for a statement that did not run because there was no primary."""
     return OperationalError(
         message,
         sqlstate=REFUSED,
@@ -47,9 +46,9 @@ def refusal(message: str, detail: str | None = None) -> OperationalError:
 
 
 def held(attempt: Callable[[], _T], timeout_s: float, cluster: Cluster) -> _T:
-    """What `attempt` returns once it is not refused any more.
+    """Call `attempt` until it is no longer rejected for lack of a primary, and return its result.
 
-    Raises errors.Error: its refusal if the time is up, or most nodes are gone.
+    Raises errors.Error, including the rejection itself after the timeout or if the cluster has no quorum.
     """
     interruption.check()
     return retried(attempt, lambda error: is_refusal(error) and cluster.has_quorum, timeout_s, _PAUSE_S)

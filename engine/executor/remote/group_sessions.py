@@ -1,9 +1,8 @@
-"""The sessions that a session has on the databases of groups, and what of its transaction is there.
+"""This module manages a session's remote sessions in replication groups, and its transaction's state in them.
 
-Promises: a session there is opened when it is first needed, for the same client, with the settings of this one. It is
-at the group's primary, or refuses what is sent there; only those of `GroupSessions.at` are at other nodes.
-Leaves to others: what is sent there, and the commit of what several groups have changed
-(`cluster/distributed/transactions/commit_driver.py`).
+A remote session is opened on first use, for the same client and with the same settings. It is on the group's primary,
+or else rejects all requests. Only the sessions of `GroupSessions.at` are on other nodes. Callers decide what is sent,
+and `cluster/distributed/transactions/commit_driver.py` commits writes to several groups.
 """
 
 from __future__ import annotations
@@ -39,18 +38,21 @@ if TYPE_CHECKING:
 
 
 _READ_ONLY = "default_transaction_read_only"
-"""Enforced by the coordinator alone, which knows whether BEGIN READ WRITE has overridden it."""
+"""Only the coordinator enforces this setting, since it knows whether BEGIN READ WRITE has overridden it."""
 _TIMEOUT_S = 10.0
-"""How long a statement waits for a group that cannot be reached, as in a failover."""
+"""A statement waits this long for an unreachable group, for example during a failover."""
 
 
 class GroupSessions:
-    """Those of one session. Used by its thread, and by those that read for it, one for each group.
+    """These are the group sessions of one session. Its own thread uses them, as does one reader thread per group.
 
-    changed: the groups in which the open transaction has changed something. still: those in which it holds a
-    snapshot for a query. read_by: by group, the sessions that read it in the place of these until `roll_back`.
-    used_last: by group, the node at which the session has; None for the primary. own_settings: beside the session's.
-    planned: the tables of the statement that runs. snapshot_of: the transaction in which HOLD SNAPSHOT is in effect.
+    - `changed` has the groups in which the open transaction has written.
+    - `still` has the groups in which it holds a snapshot for a query.
+    - `read_by` maps a group to the sessions that read it instead of these, until `roll_back`.
+    - `used_last` maps a group to the node that was used last, or to None for the primary.
+    - `own_settings` are sent in addition to the session's settings.
+    - `planned` has the tables of the running statement.
+    - `snapshot_of` is the transaction in which HOLD SNAPSHOT is in effect.
     """
 
     def __init__(
@@ -60,7 +62,7 @@ class GroupSessions:
         self._groups = groups
         self._node = node
         self._fence = fencing.SETTING if node is None else fencing.SWITCHES
-        """This setting has a group refuse what this node has planned by outdated definitions."""
+        """This setting makes a group reject statements that this node has planned against an outdated schema."""
         self._snapshot_hints = Hint.NONE
         self._at: dict[str, GroupSessions] = {}
         self.read_by: dict[str, GroupSessions] = {}
@@ -68,16 +70,16 @@ class GroupSessions:
         self.planned: PlannedTables = PlannedTables(context) if lender is None else lender.planned
         self.snapshot_of: object = None
         self.reads_to_write = False
-        """Whether the running query is a part of a write, and so must read inside its transaction."""
+        """This is true if the running query is part of a write, and so must read inside its transaction."""
         self.adopted: object = None
-        """The transaction that this session coordinates although its client is connected to another node."""
+        """This session coordinates this transaction although its client is connected to another node."""
         self.forms = KnownForms()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, RemoteSession] = {}
         self._told_within: set[str] = set()
-        """The groups that have got their version in the open transaction, whose end may take it back."""
+        """These groups received their fence inside the open transaction, whose end may revert it."""
         self._adopted: set[str] = set()
-        """The groups whose sessions came from another node, with settings that are not known here."""
+        """The sessions in these groups were adopted from another node, so their settings are unknown."""
         self._begun: set[str] = set()
         self.changed: set[str] = set()
         self.still: set[str] = set()
@@ -85,16 +87,16 @@ class GroupSessions:
         self._using_gateway = threading.Lock()
         """Several groups may be opened at once, and a variable is read from the session's one connection."""
         self._spare: list[GroupSessions] = []
-        """For results that are still read while the next statement runs."""
+        """This pool serves results that are still being read while the next statement runs."""
 
     @property
     def begun(self) -> frozenset[str]:
-        """The groups in which a transaction is open."""
+        """Return the groups in which a transaction is open."""
         return frozenset(self._begun)
 
     @property
     def holds_snapshot(self) -> bool:
-        """Whether several queries share a snapshot, as after HOLD SNAPSHOT, at READ COMMITTED."""
+        """Return whether several queries share a snapshot at READ COMMITTED, as after HOLD SNAPSHOT."""
         return (
             self.snapshot_of is not None
             and self.snapshot_of is self._context.connections.transactions.current
@@ -102,19 +104,19 @@ class GroupSessions:
 
     @property
     def has_legacy_nodes(self) -> bool:
-        """Whether a session in a group is at a node of an earlier release."""
+        """Return whether any group session is on a node of an earlier release."""
         return any(
             group != HOME and cast("GroupSession", one.connection).is_legacy
             for group, one in self._sessions.items()
         )
 
     def open(self, group: str) -> PrimarySession:
-        """Return the session on a group's database, with the settings of this one. Raises errors.Error."""
+        """Return the remote session in a group, with this session's settings applied. Raises errors.Error."""
         retry = Retry(_TIMEOUT_S)
         while True:
             remote = self._connected(group)
             try:
-                if group != HOME:  # It reads no tables, and needs no settings.
+                if group != HOME:  # The session in the metadata group reads no tables, and needs no settings.
                     self._configure(group, remote)
             except OperationalError as error:
                 if not (is_refusal(error) or remote.connection.closed) or self._node or retry.is_over:
@@ -134,7 +136,7 @@ class GroupSessions:
             if group in self._begun:
                 raise primary_changed(
                     group
-                )  # Each time until it ends, since the first error may have been ignored.
+                )  # Raise until the transaction ends, since the first error may have been ignored.
         client = labelled(self._context, self._context.client)
         if group == HOME:
             connection = open_beside(self._context, _TIMEOUT_S)
@@ -146,7 +148,7 @@ class GroupSessions:
         return remote
 
     def _opened(self, group: str) -> Task[PrimarySession]:
-        """Do `open`, without a thread if nothing has to be sent."""
+        """Run `open` as a task, which needs no worker thread if nothing has to be sent."""
         remote = self._sessions.get(group)
         if (
             remote is None
@@ -182,7 +184,7 @@ class GroupSessions:
         return wanted
 
     def _new_fence(self, group: str, remote: RemoteSession) -> Setting | None:
-        """Return the fence that a session still has to be told, if any."""
+        """Return the fence setting that still has to be sent to a remote session, if any."""
         if not self.planned.tables and (self._node is not None or self._fence not in remote.settings):
             return None
         setting = (f"SET {self._fence} = {self._fence_value(group)}", None)
@@ -202,38 +204,38 @@ class GroupSessions:
         return f"'{first}-{catalog.resharding.layout}'"
 
     def open_group(self, group: str) -> GroupSession:
-        """As `open`, for a group other than HOME."""
+        """Return the session of `open` for a group other than HOME."""
         return cast("GroupSession", self.open(group))
 
     def exchanging(self, group: str) -> GroupSession:
-        """The session that reads a group, for rows that go to others or come from them. Raises errors.Error."""
+        """Return the session that reads a group, for exchanging rows with other groups. Raises errors.Error."""
         return self.reader(group).open_group(group)
 
     def reader(self, group: str) -> GroupSessions:
-        """Those that read a group."""
+        """Return the `GroupSessions` through which a group is currently read."""
         return self.read_by.get(group, self)
 
     def replicas(self, group: str) -> Sequence[str]:
-        """The nodes at which a group can be read now, its primary first."""
+        """Return the nodes on which a group can be read now, with its primary first."""
         return self._groups.replicas(group)
 
     def at(self, node: str) -> GroupSessions:
-        """Others, at one of these nodes, for reads. They wait for no failover, and end with these."""
+        """Return the sessions for reads on a given node. They do not wait for failovers, and close with these."""
         if node not in self._at:
             self._at[node] = GroupSessions(self._context, self._groups, self, node)
         return self._at[node]
 
     def begin(self, group: str, isolation: Isolation) -> None:
-        """Begin a transaction there, unless one is open. Raises errors.Error."""
+        """Begin a transaction in a group, unless one is open. Raises errors.Error."""
         if group not in self._begun:
             complete(self._begin_by(group, Begin(isolation.value)))
 
     def _begin_by(self, group: str, request: Request) -> Task[Sequence[Sequence[object]]]:
-        """Send a request that begins a transaction there, and return its rows. Raises errors.Error."""
+        """Send a request that begins a transaction in a group, and return its rows. Raises errors.Error."""
         try:
             rows = (yield from self.submit(group, request, is_harmless=True)).fetchall()
         except BaseException:
-            # It may have failed or been cancelled after it had begun one, which later statements would run in.
+            # A failed or canceled request may have begun a transaction, which later statements would run in.
             remote = self._sessions.get(group)
             if remote is not None and remote.connection.in_transaction:
                 remote.connection.close()
@@ -242,7 +244,7 @@ class GroupSessions:
         return rows
 
     def note_write(self, group: str) -> None:
-        """The running statement has written rows in a group."""
+        """Record that the running statement has written rows in a group."""
         self.planned.note_write()
         if group in self._begun:
             self.changed.add(group)
@@ -251,7 +253,7 @@ class GroupSessions:
 
     @contextmanager
     def releasing(self) -> Iterator[dict[str, str]]:
-        """Give the open transaction up. Another node can `adopt` it inside the block, by these secrets."""
+        """Release the open transaction, and yield the secrets with which another node can `adopt` it in the block."""
         try:
             yield {group: self.exchanging(group).release() for group in self.begun}
         finally:
@@ -267,13 +269,13 @@ class GroupSessions:
         self._adopted.add(group)
 
     def lend(self, *, is_over_views: bool = False) -> GroupSessions:
-        """Return other sessions for one result, until `give_back`. is_over_views: as `Hint.OVER_VIEWS` says."""
+        """Lend separate sessions for one result, until `give_back`. `is_over_views` sets `Hint.OVER_VIEWS`."""
         lent = self._spare.pop() if self._spare else GroupSessions(self._context, self._groups, self)
         lent._snapshot_hints = Hint.PLANNED | Hint.OVER_VIEWS if is_over_views else Hint.PLANNED
         return lent
 
     def give_back(self, lent: GroupSessions) -> None:
-        """The result has ended, perhaps when nobody wanted it any more."""
+        """Take back lent sessions after their result has been read or abandoned."""
         lent.roll_back()
         if self._spare or self._is_closed:
             lent.close()
@@ -290,7 +292,7 @@ class GroupSessions:
         is_harmless: bool = False,
         hints: Hint = Hint.NONE,
     ) -> Result:
-        """As `submit`, for a statement, in this thread."""
+        """Run an SQL statement with `submit`, and block until its result is available."""
         return complete(
             self.submit(group, Execute(sql, parameters, hints), arrow=arrow, is_harmless=is_harmless)
         )
@@ -304,9 +306,9 @@ class GroupSessions:
         arrow: WantsArrow | None = None,
         is_harmless: bool = False,
     ) -> Task[Result]:
-        """Run a request at the group's primary, if need be at the next one. Raises errors.Error.
+        """Run a request on the group's primary, and retry it on a new primary if necessary. Raises errors.Error.
 
-        begin: goes ahead of it unless a transaction is open there. is_harmless: whether it may be sent again when its
+        `begin` is sent first unless a transaction is open in the group. `is_harmless` allows a retry even if the
         outcome is unknown.
         """
         retry: Retry | None = None
@@ -318,7 +320,7 @@ class GroupSessions:
                     return (yield from session.submit(batch, arrow))
                 except BaseException as error:
                     if batch[1:] and not isinstance(error, Error):
-                        session.close()  # Nobody will learn whether the transaction has begun.
+                        session.close()  # It will remain unknown whether the transaction has begun.
                     raise
                 finally:
                     if batch[1:] and session.in_transaction:
@@ -337,7 +339,7 @@ class GroupSessions:
                 )
 
     def begin_load(self, group: str, request: Execute) -> None:
-        """As `GroupSession.begin_load`, at the group's primary."""
+        """Call `GroupSession.begin_load` on the group's primary, with retries."""
         retry = Retry(_TIMEOUT_S)
         while True:
             session = self.open_group(group)
@@ -347,7 +349,7 @@ class GroupSessions:
                 self._before_retry(group, error, retry, is_harmless=False, reads_rows=True)
 
     def end_load(self, group: str) -> int:
-        """As `GroupSession.end_load`. Not by `open`, whose statements would abort the load."""
+        """Call `GroupSession.end_load`. This bypasses `open`, whose statements would abort the load."""
         session = cast("GroupSession", self._sessions[group].connection)
         try:
             return session.end_load()
@@ -358,9 +360,9 @@ class GroupSessions:
     def _before_retry(
         self, group: str, error: Error, retry: Retry, *, is_harmless: bool, reads_rows: bool
     ) -> None:
-        """Return when a request that has failed can be sent again, or raise what its error means.
+        """Wait until a failed request can be retried, or raise the appropriate error.
 
-        reads_rows: whether it needs rows that were handed in, which another session would not have.
+        `reads_rows` means that the request needs uploaded rows, which a new session would not have.
         """
         remote = self._sessions[group]
         if error.catalog_version is not None:
@@ -375,7 +377,7 @@ class GroupSessions:
         retry.pause()
 
     def _check_loss(self, group: str, session: PrimarySession, error: Error, *, is_harmless: bool) -> bool:
-        """Whether an error is the loss of the connection. Raises what that means, unless it means nothing."""
+        """Return whether the connection was lost. Raise if that aborted a transaction or left a write in doubt."""
         was_lost = session.closed and not error.outcome_known
         if was_lost and group in self._begun:
             raise primary_changed(group) from None
@@ -384,7 +386,7 @@ class GroupSessions:
         return was_lost
 
     def end(self, group: str, request: End | Prepare) -> Task[None]:
-        """End the transaction there. Raises errors.Error; it is over in any case."""
+        """End the transaction in a group. Raises errors.Error, in which case it has ended as well."""
         self._begun.discard(group)
         self.changed.discard(group)
         self.still.discard(group)
@@ -398,7 +400,7 @@ class GroupSessions:
             result = yield from session.submit([request])
             result.close()
         except BaseException as error:
-            if session.in_transaction:  # It was stopped before it had an effect.
+            if session.in_transaction:  # The request was interrupted before it took effect.
                 session.close()
             if is_refusal(error):
                 raise primary_changed(group) from None
@@ -423,7 +425,7 @@ class GroupSessions:
                 yield from self.end(group, End(commits=False))
 
     def roll_back(self, groups: Iterable[str] | None = None) -> None:
-        """Undo the transaction in these groups, or for None in all. One that cannot be reached does so by itself."""
+        """Roll back the transaction in these groups, or in all for None. An unreachable group does so itself."""
         complete_all([self.abort(group) for group in (self.begun if groups is None else groups)])
         if groups is None:
             self.read_by.clear()
@@ -431,12 +433,12 @@ class GroupSessions:
                 there.roll_back()
 
     def drop(self, group: str, table: str) -> None:
-        """Take a temporary table away for good: the end of an open transaction might bring it back. Never raises."""
+        """Drop a temporary table, and again after an open transaction, whose end might restore it. Never raises."""
         if (remote := self._sessions.get(group)) is None:
             return
         remote.temporary_tables.add(table)
         if group in self._begun:
-            with suppress(Error):  # One that has failed takes nothing but its end.
+            with suppress(Error):  # A failed transaction accepts only a statement that ends it.
                 self.execute(group, f"DROP TABLE IF EXISTS {table}").close()
         else:
             remote.drop_temporary_tables()
@@ -452,17 +454,17 @@ class GroupSessions:
         return (yield from self.submit(group, request, is_harmless=is_harmless)).fetchall()[0][0]
 
     def stop(self) -> None:
-        """Stop what runs there. Any thread may call it."""
+        """Cancel whatever runs in the remote sessions. Any thread may call this."""
         for remote in list(self._sessions.values()):
             remote.cancel()
 
     def give_up(self) -> None:
-        """The transaction was ended from outside, while no statement ran: so it is in the groups, with its locks."""
+        """Abort the transaction and free its locks in the groups, after it was ended externally while idle."""
         for group in self.begun:
             self._sessions[group].connection.close()
 
     def close(self) -> None:
-        """End all of them, with what they have open."""
+        """Close all remote sessions, which aborts their open transactions."""
         self._is_closed = True
         self._context.connections.on_interrupt.discard(self.stop)
         for other in (*self._spare, *self._at.values()):
@@ -477,17 +479,17 @@ class GroupSessions:
 
 
 def is_loss(error: Error) -> bool:
-    """Whether an error says that a node was lost, has stopped, or cannot serve now: another one might."""
+    """Return whether an error means that a node is lost, stopped or unable to serve, so another might succeed."""
     return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
 
 
 def groups_of(context: Context) -> list[str]:
-    """The groups that have rows of some table, in one order."""
+    """Return the groups that store part of any table, sorted by name."""
     return sorted({group for one in context.gateway.catalog.grouped.values() for group in one.groups})
 
 
 def sessions_of(context: Context) -> GroupSessions:
-    """The session's sessions in groups. Raises NotSupportedError where there are no groups."""
+    """Return the session's `GroupSessions`. Raises NotSupportedError if the database has no groups."""
     if context.group_sessions is None:
         if context.gateway.groups is None:
             raise NotSupportedError(
@@ -498,7 +500,7 @@ def sessions_of(context: Context) -> GroupSessions:
 
 
 def open_beside(context: Context, timeout_s: float) -> PrimarySession:
-    """A session at the primary, which refuses what it is sent once that is another node. Raises errors.Error."""
+    """Open a session on the metadata group's primary. It rejects requests after a failover. Raises errors.Error."""
     cluster, open_here = context.gateway.cluster, context.gateway.open_session
     if open_here is None:
         raise InternalError("cannot open a session on the metadata group")

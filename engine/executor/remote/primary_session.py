@@ -1,10 +1,10 @@
-"""The session that this one has at the primary, for all that cannot run on its own node of a cluster.
+"""This module manages a session's remote session on the primary, which runs what its own node cannot.
 
-Promises: it is opened when it is first needed, for the same client, and has the settings of this session, also behind a
-failover. What was sent and had no answer is never sent again if it may have changed something. A session that has lost
-something with its primary (a transaction, locks) is told so, once, before anything else of it runs.
-Leaves to others: what is sent there (`cluster/forwarding/forwarding.py`), trying again (`failover_wait.py`), the way
-there (`Cluster`).
+The remote session is opened on first use, for the same client and with the same settings, also after a failover. An
+unanswered request that may have had an effect is never retried. A session that has lost a transaction or locks with its
+primary gets one error for that, before it runs anything else.
+
+`cluster/forwarding/forwarding.py` decides what is sent, `failover_wait.py` retries, and `Cluster` is the transport.
 """
 
 from __future__ import annotations
@@ -39,18 +39,18 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _PATIENCE_S = 2.0
-"""How long a primary may take to notice a cancel, before the connection to it is given up."""
+"""If the primary does not react to a cancellation within this time, the connection is closed."""
 
 _CONNECTION_LOST = "08"
-"""How the SQLSTATEs of connections that are not there, or no longer, begin."""
+"""This is the SQLSTATE class of connection failures."""
 
 
 class AtPrimary:
-    """That of one session, used by its thread, but for `stop` and `give_up`.
+    """This is one session's connection to the primary. Only `stop` and `give_up` may be called from other threads.
 
-    failover_timeout_s: how long its statements wait for a primary. transaction: the open one of the session, if its
-    statements run there. has_only_read: whether that has done nothing there but answer queries. locks: how many of
-    the session's own it holds there, which no transaction ends.
+    Statements wait up to `failover_timeout_s` for a primary. `transaction` is the session's open transaction if that
+    runs on the primary, and `has_only_read` is true if it has run only queries there. `locks` counts the session-level
+    locks held there, which outlast transactions.
     """
 
     def __init__(self) -> None:
@@ -58,12 +58,12 @@ class AtPrimary:
         self.transaction: Transaction | None = None
         self.has_only_read = True
         self.has_defined = False
-        """Whether it has changed definitions there, which this node shows until it hears that they are undone."""
+        """This is true if the transaction has run DDL, which this node shows until it learns of a rollback."""
         self.handed_over: Transaction | None = None
-        """The last one whose part in the replication groups was left to the session there."""
+        """This is the last transaction whose group sessions were handed over to the primary."""
         self.locks = 0
         self.has_lost_locks = False
-        """Whether it had locks on this node, which was the primary, and was not told yet that they are gone."""
+        """This is true if locks from this node's time as primary are gone, and the client has not been notified."""
         self._remote: RemoteSession | None = None
         self._knows_definitions = False
         self._is_labelled = False
@@ -71,21 +71,21 @@ class AtPrimary:
 
     @property
     def left(self) -> set[str]:
-        """These temporary tables were created there for a statement, and are still to be dropped."""
+        """Return the temporary tables that were created on the primary for a statement and must still be dropped."""
         return set() if self._remote is None else self._remote.temporary_tables
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing of this session is there: no transaction, and no locks."""
+        """Return whether the session has neither a transaction nor locks on the primary."""
         return self.transaction is None and not self.locks
 
     @property
     def has_groups(self) -> bool:
-        """Whether the session there has the open transaction's part in groups, too."""
+        """Return whether the primary has also taken over the open transaction's group sessions."""
         return self.transaction is not None and self.transaction is self.handed_over
 
     def check(self) -> None:
-        """Raise OperationalError if the session has lost something with its primary that it was not told of."""
+        """Raise OperationalError if a transaction or locks were lost with the primary and this is still unreported."""
         if self.has_lost_locks:
             self.has_lost_locks = False
             raise _locks_lost()
@@ -101,10 +101,10 @@ class AtPrimary:
         *,
         is_harmless: bool = False,
     ) -> Result:
-        """Run a statement there. Its rows may still be to come.
+        """Run a statement on the primary, and return its result, which may still be streaming.
 
-        is_harmless: whether it may be sent again when nobody knows what became of it. Raises errors.Error: a refusal
-        (57P03) if it has done nothing for want of a primary, 40003 if nobody knows, 40001 if its transaction is lost.
+        `is_harmless` allows a retry even if the outcome is unknown. Raises errors.Error: 57P03 if the statement had no
+        effect for lack of a primary, 40003 if its outcome is unknown, and 40001 if its transaction is lost.
         """
         session = self.open(context, cluster)
         wants = context.wants_returned
@@ -125,14 +125,14 @@ class AtPrimary:
         return self._streamed(context, result, is_harmless=is_harmless)
 
     def hand_in(self, context: Context, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
-        """Send rows there, for the next statement that reads the table HANDED_IN; how many there were.
+        """Upload rows for the next statement that reads the table `HANDED_IN`, and return their number.
 
-        Raises errors.Error, as `execute` does for what is harmless.
+        Raises errors.Error, like `execute` with `is_harmless`.
         """
         session, count = self.open(context, cluster), 0
         self._judging(
             partial(session.hand_in, None), is_harmless=True
-        )  # None may be left of a statement that failed.
+        )  # Discard any rows left over from a failed statement.
         for batch in rows:
             interruption.check()
             self._judging(partial(session.hand_in, batch), is_harmless=True)
@@ -140,41 +140,41 @@ class AtPrimary:
         return count
 
     def begin(self, context: Context, cluster: Cluster, transaction: Transaction) -> None:
-        """From now on the session's open transaction is one there. Raises errors.Error."""
+        """Continue the session's open transaction on the primary. Raises errors.Error."""
         if self.transaction is transaction:
             return
         is_bound = context.connections.transactions.shared.binds(transaction)
         if is_bound or (transaction.has_looked and not transaction.isolation.sees_anew):
-            raise primary_changed()  # It was begun while this node was the primary.
+            raise primary_changed()  # The transaction began while this node was the primary.
         if context.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
-            self.close()  # It was opened when there were no tables over groups.
+            self.close()  # The remote session was opened before there were distributed tables.
         level = transaction.isolation.value.upper()
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
         self.execute(context, cluster, begin, is_harmless=True).close()
         self.transaction, self._knows_definitions = transaction, False
         self.has_only_read, self.has_defined = True, False
-        # There it has the definitions, which nobody need keep here.
+        # The primary keeps the schema stable for this transaction, so this node need not.
         transaction.has_looked = transaction.keeps_definitions = True
         for name in context.connections.transactions.savepoints:
             self.execute(context, cluster, f"SAVEPOINT {quote_identifier(name)}").close()
 
     def learn_definitions(self, cluster: Cluster) -> None:
-        """Return when this node has the definitions that the session's transaction at the primary has.
+        """Wait until this node has the schema that the session's transaction sees on the primary.
 
-        They stay as they are until it ends. Raises OperationalError (57P03).
+        That schema stays unchanged until the transaction ends. Raises OperationalError (57P03).
         """
         if self.transaction is None or not self._knows_definitions:
             cluster.wait_readable(Consistency.STRONG, TURN_S, only_definitions=True)
             self._knows_definitions = True
 
     def forget_definitions(self) -> None:
-        """They have changed before the transaction had the lock that keeps them."""
+        """Make `learn_definitions` wait again, because the schema changed before the transaction locked it."""
         self._knows_definitions = False
 
     def end(self, context: Context, cluster: Cluster, sql: str) -> str:
-        """End the transaction by COMMIT or PREPARE TRANSACTION there; the tag. In any case the session is in none then.
+        """Run COMMIT or PREPARE TRANSACTION on the primary, and return the command tag.
 
-        Raises errors.Error.
+        Raises errors.Error. Either way, the session is no longer in a transaction afterwards.
         """
         session = self.open(context, cluster)
         try:
@@ -187,7 +187,7 @@ class AtPrimary:
             context.connections.on_interrupt.discard(self.stop)
 
     def roll_back(self, context: Context) -> None:
-        """ROLLBACK there, if the transaction is. What cannot be reached is rolled back without it."""
+        """Roll back the transaction on the primary, if any. An unreachable primary does so itself."""
         transaction, self.transaction = self.transaction, None
         if transaction is None or (remote := self._remote) is None:
             return
@@ -199,7 +199,7 @@ class AtPrimary:
             context.connections.on_interrupt.discard(self.stop)
 
     def stop(self) -> None:
-        """Stop what runs there. Called by another thread, again and again until it has ended."""
+        """Cancel the statement on the primary. Another thread calls this repeatedly until the statement ends."""
         remote, now = self._remote, time.monotonic()
         if remote is None:
             return
@@ -211,19 +211,19 @@ class AtPrimary:
             remote.cancel()
 
     def give_up(self) -> None:
-        """The session's transaction was ended from outside, while no statement ran: so it is there, with its locks."""
+        """Abort the transaction and free its locks on the primary, after it was ended externally while idle."""
         if self.transaction is not None and self._remote is not None:
             self._remote.connection.close()
 
     def close(self) -> None:
-        """End the session there, with all that it has."""
+        """Close the remote session, which releases its transaction and locks."""
         remote, self._remote = self._remote, None
         self.transaction, self.locks = None, 0
         if remote is not None:
             remote.connection.close()
 
     def open(self, context: Context, cluster: Cluster) -> PrimarySession:
-        """The session there, with the settings that this one has now. Raises errors.Error."""
+        """Return the remote session, with this session's current settings applied. Raises errors.Error."""
         self.check()
         self._asked_to_stop_at = None
         remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
@@ -235,7 +235,7 @@ class AtPrimary:
         return remote.connection
 
     def _connected(self, context: Context, cluster: Cluster) -> PrimarySession:
-        """A new session there. Raises a refusal if nobody answers: a primary that has died may be known still."""
+        """Open a new remote session. A failed connection raises 57P03, since the known primary may have died."""
         client = replace(context.client, node=cluster.node)
         self._is_labelled = bool(context.gateway.catalog.grouped)
         if self._is_labelled:
@@ -254,9 +254,9 @@ class AtPrimary:
             raise self._judged(error, is_harmless=is_harmless, unknown=unknown) from None
 
     def _judged(self, error: Error, *, is_harmless: bool, unknown: str) -> Error:
-        """What an error from there means to the session. Raises what it has lost.
+        """Translate an error from the primary for the client. Raise if a transaction or locks were lost.
 
-        unknown: the SQLSTATE for a statement that may have been carried out.
+        `unknown` is the SQLSTATE for a statement that may have taken effect.
         """
         is_closed = self._remote is None or self._remote.connection.closed
         was_not_sent = is_closed and isinstance(error, InterfaceError)
@@ -273,7 +273,7 @@ class AtPrimary:
         return refusal("lost the connection to the primary before the statement ran", detail=error.message)
 
     def _lose(self) -> None:
-        """The session there is no more, or of no use. Raises what this one has lost with it."""
+        """Discard a lost or unusable remote session, and raise if it had a transaction or locks."""
         had_transaction, had_locks = self.transaction is not None, self.locks > 0
         self.close()
         if had_locks:
@@ -282,7 +282,7 @@ class AtPrimary:
             raise primary_changed()
 
     def _streamed(self, context: Context, result: Result, *, is_harmless: bool) -> Result:
-        """The same result, whose errors mean to the reader what they mean to the session."""
+        """Wrap a streaming result so that errors during fetching are translated as well."""
 
         def close() -> None:
             context.connections.on_interrupt.discard(self.stop)
@@ -304,23 +304,23 @@ class AtPrimary:
 
 
 class _Rows:
-    """A `RowSource` over a result from the primary. judged: what an error means."""
+    """This `RowSource` reads a result from the primary, and translates its errors."""
 
     def __init__(self, result: Result, judged: Callable[[Error], Error]) -> None:
         self._result = result
         self._judged = judged
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
         return self._judging(lambda: self._result.fetchmany(size))
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left. Raises errors.Error."""
+        """Return all remaining rows. Raises errors.Error."""
         return self._judging(self._result.fetchall)
 
     def as_arrow(self) -> ArrowRows:
-        """The rows of a result that comes as Arrow."""
-        from ...gateway.results.arrow import ArrowRows  # Late: it needs Arrow.
+        """Return the rows of a result that arrives as Arrow."""
+        from ...gateway.results.arrow import ArrowRows  # Imported lazily: it needs Arrow.
 
         batches = self._result.batches()
         judged = iter(lambda: self._judging(lambda: next(batches, None)), None)

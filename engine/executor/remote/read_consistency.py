@@ -1,9 +1,8 @@
-"""How up to date the reads of a session are that run on its own node of a cluster.
+"""This module enforces the consistency level of reads that run on the session's own node of a cluster.
 
-Promises: a read begins when this node shows what its level says (`gateway.consistency`). Whatever the session
-has changed by way of the primary is part of that, but for WEAK.
-Leaves to others: which statements read (`cluster/forwarding/destination.py`), how a node learns what others have
-committed (`Cluster`).
+A read begins once the node has applied what the level requires (`parser/consistency.py`). Except at WEAK, this includes
+the session's own writes through the primary. `cluster/forwarding/destination.py` decides which statements are reads,
+and `Cluster` learns what has been committed.
 """
 
 from __future__ import annotations
@@ -21,32 +20,32 @@ if TYPE_CHECKING:
 
 
 class ReadConsistency:
-    """That of one session. max_staleness_s: how old a change may be that a BOUNDED read lacks."""
+    """This is one session's consistency state. A BOUNDED read may miss writes that are up to `max_staleness_s` old."""
 
     def __init__(self) -> None:
         self.consistency = Consistency.STRONG
         self.max_staleness_s = 5.0
         self._has_changed = False
         self._seen = 0
-        """Up to where the session has seen the log: it never sees less."""
+        """The session has seen the Raft log up to this position, and never reads an older state."""
 
     def notice_change(self) -> None:
-        """The session has changed something at the primary, which its reads must include from now on."""
+        """Record that the session has written on the primary, so that its later reads include the write."""
         self._has_changed = True
 
     def wait(self, cluster: Cluster, timeout_s: float = TURN_S) -> None:
-        """Return when a read may begin. Raises OperationalError (57P03) if that takes longer."""
+        """Wait until a read may begin. Raises OperationalError (57P03) on timeout."""
         self._wait(cluster, timeout_s, only_definitions=False)
 
     def wait_for_definitions(self, cluster: Cluster) -> None:
-        """As `wait`, for what reads no rows of tables."""
+        """Wait like `wait`, but only for the schema, for a statement that reads no table rows."""
         self._wait(cluster, TURN_S, only_definitions=True)
 
     def _wait(self, cluster: Cluster, timeout_s: float, *, only_definitions: bool) -> None:
         level = self.consistency
         if level is Consistency.WEAK:
             return
-        # Where a change stands in the log is not known here: what includes all that was committed includes it.
+        # The write's log position is unknown here, so wait for everything that has been committed.
         if self._has_changed:
             level = Consistency.STRONG
         cluster.wait_readable(
@@ -60,7 +59,7 @@ class ReadConsistency:
             self._seen, self._has_changed = cluster.position, False
 
     def is_met(self, cluster: Cluster) -> bool:
-        """Whether a read may begin now. It never waits, so that an event loop may ask."""
+        """Return whether a read may begin now. This never blocks, so an event loop may call it."""
         needs_primary = self.consistency is Consistency.STRONG or self._has_changed
         if needs_primary and self.consistency is not Consistency.WEAK and not cluster.is_primary:
             return False  # It would have to ask the primary.
@@ -72,9 +71,9 @@ class ReadConsistency:
 
 
 def catch_up(context: Context) -> None:
-    """Return when this node has the definitions that the session must see now. Raises OperationalError (57P03).
+    """Wait until this node has the schema that the session must see. Raises OperationalError (57P03).
 
-    For whatever looks at the database beside the session's statements, such as the types that a client asks for.
+    This is for code that inspects the database outside a statement, for example to describe types to a client.
     """
     cluster, at_primary = context.gateway.cluster, context.at_primary
     if cluster is not None:
@@ -84,7 +83,7 @@ def catch_up(context: Context) -> None:
 
 
 def wait_for_rows(context: Context) -> None:
-    """Return when this node has the rows that the session must see now. Raises OperationalError (57P03)."""
+    """Wait until this node has the rows that the session must see. Raises OperationalError (57P03)."""
     cluster = context.gateway.cluster
     if cluster is not None:
         held(partial(context.reads.wait, cluster), context.at_primary.failover_timeout_s, cluster)

@@ -1,4 +1,4 @@
-"""The settings of a session, as statements that make another session like it."""
+"""This module expresses a session's settings as statements that reproduce them in another session."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ if TYPE_CHECKING:
     from ..context import Context
 
 Setting = tuple[str, Parameters]
-"""A statement that this node has run for a setting; only compared with others, and read by `statement`."""
+"""This is the statement that this node ran for a setting. It is only compared, or passed to `statement`."""
 
 _OF_VARIABLES = "VARIABLE "
 _OF_THIS_NODE = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
-"""They say how this session uses the cluster."""
+"""These settings control how this session uses the cluster, and are not forwarded."""
 
 
 def settings(context: Context) -> dict[str, Setting]:
-    """By name, what the session has set for itself; what it has set for the whole node stays there."""
+    """Return the session's own settings by name. Node-wide settings are omitted."""
     own: dict[str, Setting] = {
         name: (f"SET {name} = {quote_string(value)}", None)
         for name, value in context.own_settings.items()
@@ -37,10 +37,10 @@ def settings(context: Context) -> dict[str, Setting]:
 
 
 def settings_with_role(context: Context) -> dict[str, Setting]:
-    """Add what a node needs that checks the session's privileges and policies itself."""
+    """Return `settings` plus the security settings, for a node that checks privileges and policies itself."""
     security, found = context.security, settings(context)
     for name in security.variables.keys() - security.values.keys():
-        found.pop(_OF_VARIABLES + name, None)  # That node has the locked ones in its catalog.
+        found.pop(_OF_VARIABLES + name, None)  # The remote node has the locked settings in its catalog.
     for name, value in security.values.items():
         key = _OF_VARIABLES + name
         is_typed = key in found and found[key][1] is not None and security.variables.get(name) == value
@@ -51,16 +51,17 @@ def settings_with_role(context: Context) -> dict[str, Setting]:
     if ROLE not in security.values:
         return found
     role: dict[str, Setting] = {ROLE: (f"SET {ROLE} = {quote_string(context.client.role or NO_ROLE)}", None)}
-    return found | role if context.client.role else role | found  # The others may need the user's privileges.
+    # The other settings may need the user's privileges.
+    return found | role if context.client.role else role | found
 
 
 def _switches_node(sql: str) -> bool:
-    """Whether a statement is a PRAGMA without a value: those switch something of the whole node on or off."""
+    """Return whether a statement is a PRAGMA without a value, which toggles a node-wide feature."""
     return first_word(sql) == "PRAGMA" and not parse_configuration(sql).assigns
 
 
 def statement(context: Context, name: str, setting: Setting) -> str:
-    """The text that repeats a setting. Raises errors.Error."""
+    """Return the SQL that reproduces a setting in another session. Raises errors.Error."""
     if not name.startswith(_OF_VARIABLES) or setting[1] is None:
         return setting[0]
     variable = name.removeprefix(_OF_VARIABLES)

@@ -1,7 +1,7 @@
-"""A `RemoteSession` is one connection to a session on another node, with what that session has been told.
+"""A `RemoteSession` is one connection to a session on another node, with the settings that were sent to it.
 
-Forwarding to the primary and the sessions in groups are both built on it. They add what a lost connection means to
-their transaction.
+Forwarding to the primary and the sessions in groups are both built on it. Each defines what a lost connection means for
+its transaction.
 """
 
 from __future__ import annotations
@@ -26,22 +26,22 @@ _UNKNOWN: Setting = ("", None)
 
 @dataclass(eq=False, slots=True)
 class RemoteSession:
-    """One thread uses it, but any may cancel or close it."""
+    """One thread uses a remote session, but any thread may cancel or close it."""
 
     connection: PrimarySession
     settings: dict[str, Setting] = field(default_factory=dict)
     temporary_tables: set[str] = field(default_factory=set)
-    """They were created there for a statement, and are still to be dropped."""
+    """These tables were created remotely for a statement, and must still be dropped."""
 
     def configure(self, wanted: Mapping[str, Setting], sql_of: Callable[[str, Setting], str]) -> None:
-        """Send the settings that differ from those there. Raises errors.Error."""
+        """Send the settings whose remote values differ. Raises errors.Error."""
         for name, setting in wanted.items():
             if self.settings.get(name) != setting:
                 self.connection.execute(sql_of(name, setting)).close()
                 self.settings[name] = setting
 
     def forget(self, name: str) -> None:
-        """Have a setting sent again, because its value there is no longer known."""
+        """Mark the remote value of a setting as unknown, so that `configure` resends it."""
         self.settings[name] = _UNKNOWN
 
     def clean_up(self, sql: str) -> None:
@@ -52,12 +52,12 @@ class RemoteSession:
             self.connection.close()
 
     def drop_temporary_tables(self) -> None:
-        """Drop them outside a transaction. This never raises."""
+        """Drop the recorded temporary tables, outside a transaction. This never raises."""
         while self.temporary_tables:
             self.clean_up(f"DROP TABLE IF EXISTS {self.temporary_tables.pop()}")
 
     def cancel(self) -> None:
-        """Cancel the statement that runs there. Whoever waits for it finds out if the connection is lost."""
+        """Cancel the remote statement. A lost connection is reported to the thread that waits for the statement."""
         with suppress(Error):
             self.connection.cancel()
 
@@ -72,21 +72,21 @@ def primary_changed(group: str = "") -> SerializationError:
 
 
 def label(node: str | None, session: str) -> str:
-    """What a session is called on all nodes. node: its own; None where there is no cluster."""
+    """Return the cluster-wide name of a session. `node` is the session's node, or None without a cluster."""
     return session if node is None else f"{node}/{session}"
 
 
 def labelled(context: Context, client: Client) -> Client:
-    """The client of a session elsewhere, which tells for whom it works: so deadlocks over groups are found."""
+    """Label the client of a remote session with the originating session, for deadlock detection across groups."""
     cluster = context.gateway.cluster
     if context.client.node and client.application.startswith(label(context.client.node, "")):
-        return client  # The session here works for one of another node.
+        return client  # This session already acts for a session of another node.
     name = label(None if cluster is None else cluster.node, context.connections.transactions.session)
     return replace(client, application=f"{name} {client.application}".strip())
 
 
 def unknown_outcome(error: Error, sqlstate: str) -> OperationalError:
-    """What a client hears whose statement (40003) or COMMIT (08007) was lost on its way to a primary, or back."""
+    """Return the error for a statement (40003) or COMMIT (08007) whose request or reply was lost."""
     what = "ending the transaction" if sqlstate == "08007" else "running the statement"
     return OperationalError(
         f"lost the connection to the primary while {what}: the outcome is unknown",

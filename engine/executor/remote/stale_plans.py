@@ -1,11 +1,12 @@
-"""Keeps a node that has not seen a schema change from sending rows to where the old schema had them.
+"""This module keeps a node that has missed a schema change from routing rows by the old schema.
 
-A table's rows go to other groups by a switch of its layout, by DROP or OR REPLACE, which the catalog has before any
-group changes. So a node tells each group at which version of that group's own catalog it was last certain to be up to
-date, and a group that has another one refuses. The node then catches up, and sends the statement again, or plans anew.
-Promises: nobody else is asked while no definition changes.
-Leaves to others: telling groups, and sending again (`group_sessions.py`), planning anew
-(`cluster/distributed/coordinator.py`), refusing (`fencing.py`).
+A table moves to other groups through a layout switch, DROP or OR REPLACE, which the catalog records before any group
+changes. A node therefore sends each group the version of that group's catalog at which the node was last known to be up
+to date, and a group with a different version rejects the request. The node then catches up, and retries or replans the
+statement. No other node is consulted while there is no DDL.
+
+`group_sessions.py` sends the versions and retries, `cluster/distributed/coordinator.py` replans, and `fencing.py`
+rejects.
 """
 
 from __future__ import annotations
@@ -25,22 +26,22 @@ if TYPE_CHECKING:
 
 
 class OutdatedPlanError(SerializationError):
-    """The rows of a table are in other groups than its statement was planned for. Nothing was sent there."""
+    """A table is no longer in the groups that the statement was planned for. Nothing was sent to them."""
 
 
 class MovedPlanError(OutdatedPlanError):
-    """It is the same table, so a transaction that has not used it yet can go on."""
+    """The table was resharded or altered but not recreated, so a transaction that has not used it can continue."""
 
 
 class ConfirmedVersions(dict[str, int]):
-    """By group, the version of its catalog at which this node was up to date."""
+    """This maps each group to the version of its catalog at which this node was last up to date."""
 
     def __init__(self, _gateway: Gateway) -> None:
         super().__init__()
 
 
 class PlannedTables:
-    """The distributed tables of the statement that a session runs, as it has found them."""
+    """This class records the distributed tables of a session's running statement, as they were at planning time."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
@@ -52,11 +53,11 @@ class PlannedTables:
 
     @property
     def tables(self) -> list[GroupedTable]:
-        """Also those of the statements that it runs as its parts."""
+        """Return the tables of the running statement, including those of its nested statements."""
         return self._tables if self._of is self._context.execution else []
 
     def add(self, tables: Iterable[GroupedTable], *, writes: bool = False) -> None:
-        """It is about these, too. writes: it depends on their defaults, constraints and triggers."""
+        """Record more tables. With `writes`, the statement depends on their defaults, constraints and triggers."""
         self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
             self._layout = 0 if self._context.begun is None else self._context.begun[0]
@@ -64,24 +65,24 @@ class PlannedTables:
 
     @property
     def has_changed_rows(self) -> bool:
-        """Whether the statement has."""
+        """Return whether the running statement has written rows."""
         return self._changed_by is self._context.execution
 
     def note_write(self) -> None:
-        """The statement has written rows, so it cannot start again."""
+        """Record that the statement has written rows, and so cannot be restarted."""
         self._changed_by = self._context.execution
 
     def check_if_moved(self) -> None:
-        """As `check`, if there was a switch: another session may have found that out, and confirmed the version."""
+        """Run `check` if a layout has switched, since another session may already have confirmed the new version."""
         if self._context.gateway.catalog.resharding.layout != self._layout:
             self.check()
 
     def forget(self) -> None:
-        """It is planned anew."""
+        """Discard the recorded tables before the statement is replanned."""
         self._of = None
 
     def check(self) -> None:
-        """Raise OutdatedPlanError if the rows of one are elsewhere by now, or a write would follow old DDL."""
+        """Raise OutdatedPlanError if a table has moved, or if a write would use an outdated table definition."""
         catalog = self._context.gateway.catalog
         for one in self.tables:
             now = catalog.grouped.get(one.table.key)
@@ -107,7 +108,7 @@ class PlannedTables:
 
 
 def confirm(context: Context, group: str, version: int) -> None:
-    """Return when this node has all definitions that a group of this version can have. Raises errors.Error."""
+    """Wait until this node has all DDL up to a group's catalog version, and record that. Raises errors.Error."""
     cluster = context.gateway.cluster
     if cluster is not None:
         wait = partial(cluster.wait_readable, Consistency.STRONG, TURN_S, only_definitions=True)

@@ -18,7 +18,7 @@ _SPECIAL_JOINS = frozenset(
     {"ASOF", "POSITIONAL", "SEMI", "ANTI", "NEAREST", "APPROX", "EXACT", "NATURAL", "USING", "TABLESAMPLE"}
     | {"PIVOT", "UNPIVOT"}
 )
-"""With these, a filter may give other rows before the join than after it."""
+"""With these keywords, a filter may give different rows before the join than after it."""
 _NO_ALIASES = (
     _AFTER_WHERE
     | _SPECIAL_JOINS
@@ -33,7 +33,7 @@ _VALUE_FUNCTIONS = ("current_", "localtime", "session_user")
 
 @dataclass(frozen=True, slots=True)
 class Clauses:
-    """They surround the name of a table. previous: the keyword or symbol before the name."""
+    """These are the clauses around a table name. `previous` is the keyword or symbol before the name."""
 
     previous: str
     alias: str | None

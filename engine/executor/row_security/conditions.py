@@ -39,12 +39,12 @@ Value = str | int | UUID | None
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """A row must satisfy it. policy: the name of the restrictive policy that it comes from, if any."""
+    """A row must satisfy this condition. `policy` names the restrictive policy that it comes from, if any."""
 
     sql: str
     policy: str = ""
     equality: tuple[str, str] | None = None
-    """If it only compares a column to a parameter, these are their names."""
+    """If the condition only compares a column to a parameter, these are their names."""
 
 
 def applicable(
@@ -68,7 +68,7 @@ def applicable(
 
 
 def all_of(conditions: Iterable[Condition]) -> str:
-    """Return their conjunction."""
+    """Return the conjunction of conditions as SQL."""
     parts = (one.sql if one.equality else f"({one.sql})" for one in conditions)
     return " AND ".join(dict.fromkeys(parts)) or "true"
 
@@ -82,14 +82,14 @@ def literal(value: Value) -> str:
 
 @dataclass(frozen=True, slots=True)
 class _Computed:
-    """It is an expression of these parameters alone."""
+    """This expression depends only on the session parameters in `inputs`."""
 
     sql: str
     inputs: tuple[str, ...]
 
 
 class SessionParameters:
-    """It names the parameters of a database's policies and computes their values. It is safe for threads."""
+    """This class names the parameters of a database's policies and computes their values. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -138,7 +138,7 @@ class SessionParameters:
         return None
 
     def _computed(self, sql: str) -> _Computed | None:
-        """Recognize an expression whose value depends on nothing but session values, and survives Python."""
+        """Recognize an expression of session values alone, whose result Python can represent without loss."""
         reader = Reader(sql)
         for at, one in enumerate(reader.lexemes):
             is_type = one.upper in _TYPE_WORDS and (

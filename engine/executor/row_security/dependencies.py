@@ -62,7 +62,7 @@ def _breaks(
     if alteration.action is Action.RENAME:
         return is_used or (is_own and table[2] in words)
     if alteration.renamed_column and words.isdisjoint(("select", "from", alteration.new_name.lower())):
-        return False  # The policy follows.
+        return False  # The rename is applied to the policy as well.
     # A new name in the table of a subquery could capture a reference to the outer table.
     columns = {*alteration.path[:1], alteration.new_name, *(one.identifier for one in alteration.item[:1])}
     is_named = alteration.action in _COLUMN_ACTIONS and not words.isdisjoint(map(str.lower, columns))

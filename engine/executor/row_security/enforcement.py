@@ -32,12 +32,12 @@ from .writes import ListedValues, guards_of, listed_values
 
 _TAKE_PARAMETERS = ROW_WRITES | {StatementKind.QUERY, StatementKind.ROW_LOCKS}
 _READ_NO_ROWS = frozenset({StatementKind.TRANSACTION, StatementKind.LOCK, StatementKind.PREPARED})
-"""The statement of an EXECUTE is dispatched by itself."""
+"""These kinds read no rows themselves. The statement of an EXECUTE is dispatched separately."""
 
 
 @dataclass(frozen=True, slots=True)
 class Secured:
-    """It is a statement that honors the policies of these tables, provided that its guards are applied."""
+    """This statement honors the policies of `tables`, provided that its guards are applied."""
 
     statement: Statement
     parameters: Parameters
@@ -47,7 +47,11 @@ class Secured:
 
 @dataclass(frozen=True, slots=True)
 class _Rewrite:
-    """sql: with named session parameters. numbered: with these after the user's `count` ones, if that is possible."""
+    """This is a cached rewrite of a statement.
+
+    `sql` has named session parameters. `numbered` numbers them after the user's `count` parameters, if that is
+    possible.
+    """
 
     sql: str
     numbered: Statement | None
@@ -81,7 +85,7 @@ def secure(context: Context, statement: Statement, parameters: Parameters) -> Se
 
 
 def run_secured(proceed: Handler, context: Context, secured: Secured) -> Result:
-    """Run it. The statements that it runs on this node are parts of it, and are not checked or rewritten again."""
+    """Run a secured statement. Its nested statements on this node are not checked or rewritten again."""
     connections = context.connections
     context.is_secured = context.execution.has_policies = True
     connections.row_guards = secured.guards

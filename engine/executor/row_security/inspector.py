@@ -62,7 +62,7 @@ def qualified_in(gateway: Gateway, sql: str, schema: str = "main") -> str:
 
 
 class Inspector:
-    """It serves one statement of a session, whose current role is `role`."""
+    """An `Inspector` serves one statement of a session whose current role is `role`."""
 
     def __init__(self, context: Context, role: str) -> None:
         self._context = context
@@ -87,7 +87,7 @@ class Inspector:
 
     @property
     def is_current(self) -> bool:
-        """Whether the catalog is still the one that it began with."""
+        """Return whether the catalog is unchanged since the inspector was created."""
         return self._gateway.catalog.version == self._catalog.version
 
     def trace(self, statement: Statement) -> Trace:
@@ -105,7 +105,7 @@ class Inspector:
         return trace
 
     def body_trace(self, role: str, query: str) -> Trace:
-        """Do the same for a query that becomes a part of the statement, and runs as a role."""
+        """Check and trace a query that is inlined into the statement and runs as `role`."""
         trace = self.cached((role, query), self._body_trace, role, query)
         self._ctes |= trace.ctes
         if trace.protected:
@@ -122,7 +122,7 @@ class Inspector:
         return trace
 
     def policy_trace(self, role: str, table: Object, condition: str) -> Trace:
-        """Do the same for a stored condition, and ensure that the statement cannot change what its names mean."""
+        """Check and trace a policy's condition, and ensure that the statement cannot shadow its names."""
         trace, names = self.cached((role, table, condition), self._policy_trace, role, table, condition)
         self._check_not_hidden(trace, names)
         return trace
@@ -139,7 +139,7 @@ class Inspector:
         own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}
         relations = {table[2] for _, table, _ in trace.relations}
         hidden = {name.lower() for name in own} & (relations | names)
-        if self.calls_macro(trace):  # DuckDB binds its body where it is called.
+        if self.calls_macro(trace):  # DuckDB binds a macro's body at the call site.
             hidden |= self._ctes & relations
         if hidden:
             raise NotSupportedError(
@@ -148,7 +148,7 @@ class Inspector:
             )
 
     def is_simple(self, sql: str, verb: str) -> bool:
-        """Return `clauses.is_simple`."""
+        """Return the cached result of `clauses.is_simple`."""
         return self.cached(shape_of(sql), self._is_simple, sql, verb)
 
     def _is_simple(self, sql: str, verb: str) -> bool:
@@ -192,7 +192,7 @@ class Inspector:
         return next((one for one in self._catalog.definitions if one.key == key), None)
 
     def qualified(self, query: str, schema: str) -> str:
-        """Return `qualified_in`."""
+        """Return the cached result of `qualified_in`."""
         return self.cached((query, schema), qualified_in, self._gateway, query, schema)
 
     def column_types(self, relation: Object) -> dict[str, str]:

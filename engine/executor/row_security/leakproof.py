@@ -49,15 +49,15 @@ _VALUES = (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
 
 @dataclass(frozen=True, slots=True)
 class Leakproof:
-    """It is such a condition, without a table qualifier. It is never true for NULL."""
+    """This is a leakproof condition without its table qualifier. It is never true for NULL."""
 
     sql: str
     parameters: tuple[tuple[str, str], ...]
-    """It is leakproof only if the value of each of these parameters `fits` the type beside it."""
+    """The condition is leakproof only if the value of each of these parameters `fits` its paired type."""
 
 
 def leakproof(condition: str, alias: str, types: Mapping[str, str]) -> Leakproof | None:
-    """Recognize a condition on the table of this alias. types: those of its columns, by lowercase name."""
+    """Recognize a leakproof condition on the table `alias`. `types` maps its lowercase column names to types."""
     lexemes = significant(condition)
     if [one.identifier.lower() for one in lexemes[:2]] == [alias.lower(), "."]:
         lexemes = lexemes[2:]
@@ -97,7 +97,7 @@ def _is_time(text: str) -> bool:
 
 
 class _Constants:
-    """It checks the operands of one comparison, and collects their parameters."""
+    """This class checks the operands of one comparison, and collects their parameters."""
 
     def __init__(self, lexemes: list[Lexeme], column_type: str) -> None:
         self._lexemes = lexemes
@@ -119,7 +119,7 @@ class _Constants:
         return operand in _CLOCKS if found is None else self._fits(int(found[2]), found[1])
 
     def _is_typed(self, operand: str) -> bool:
-        """A bare string in an expression would not take the column's type."""
+        """Return whether an operand is safe and not a bare value, which would not take the column's type here."""
         return not operand[1:].isdecimal() and self.is_safe(operand)
 
     def _fits(self, at: int, written_type: str) -> bool:

@@ -43,7 +43,7 @@ BARRIER = "OFFSET 0"
 _BLANK_TARGET = quote_identifier(HANDED_IN)
 _WITHOUT_ALIAS = frozenset({"DESCRIBE", "DESC", "SUMMARIZE", "SHOW", "TABLE"})
 _READING_STATISTICS = frozenset({"stats", "vector_type", "bitstring_agg"})
-"""These functions can tell of rows that a filter has removed."""
+"""These functions can reveal information about rows that a filter has removed."""
 
 
 def unsupported(what: str, table: Object, hint: str) -> NotSupportedError:
@@ -52,9 +52,9 @@ def unsupported(what: str, table: Object, hint: str) -> NotSupportedError:
 
 
 class Rewriter:
-    """It rewrites one statement. Its methods raise errors.Error.
+    """A `Rewriter` applies the policies to one statement. Its methods raise errors.Error.
 
-    trusts_parameters: whether comparisons with the user's parameters count as leakproof, subject to `assumptions`.
+    With `trusts_parameters`, comparisons with the user's parameters count as leakproof, subject to `assumptions`.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class Rewriter:
         self._expanding: list[object] = []
         self.assumptions: set[tuple[str, str]] = set()
         self.filters_target = False
-        """Whether the text itself keeps an UPDATE or DELETE away from hidden rows."""
+        """This is true if the rewritten text itself keeps an UPDATE or DELETE away from hidden rows."""
 
     def statement(self, statement: Statement, trace: Trace) -> str:
         """Rewrite a statement with numbered parameters."""
@@ -175,7 +175,10 @@ class Rewriter:
         return f"SELECT * FROM {rows} WHERE {' AND '.join(filters)} {BARRIER}"
 
     def _macro(self, statement: Statement, call: Reference, role: str) -> str | None:
-        """Expand a macro of the current role's. In another's view, its owner could change it to read what they may."""
+        """Expand a macro call that runs as the current role, or return None.
+
+        In another role's view, the macro's owner could redefine it to read with that role's privileges.
+        """
         macro = self._inspector.macro(call) if role == self._inspector.role else None
         body = None if macro is None else expanded_call(macro.sql, statement.text, call)
         return None if body is None else self._expanded(body, role, call.name[-1])
@@ -198,7 +201,7 @@ class Rewriter:
         return [one.sql for one in safe], len(safe) == len(parts)
 
     def _verify(self, probe: str, role: str | None, table: Object) -> None:
-        """Refuse a text in which a protected table is left. role: of a body; None for the statement itself."""
+        """Reject a text that still has a protected table. `role` runs a body, and is None for the statement itself."""
         inspector = self._inspector
         try:
             trace = inspector.trace(Statement(probe)) if role is None else inspector.body_trace(role, probe)
@@ -220,7 +223,7 @@ class Rewriter:
 
 
 def _with_alias(condition: str, table: str, alias: str) -> str:
-    """Make a condition refer to its table by an alias. Return nothing if a name could then mean something else."""
+    """Make a condition refer to its table by an alias. Return "" if a name could then mean something else."""
     if alias == table:
         return condition
     reader = Reader(condition)

@@ -33,7 +33,7 @@ class ListedValues:
     user_parameters: frozenset[str]
 
     def match(self, expected: Value, given: Callable[[str], object]) -> bool:
-        """Return whether they certainly are. given: returns the value of one of the user's parameters."""
+        """Return whether all values certainly equal `expected`. `given` looks up one of the user's parameters."""
         values = [*self.literals, *map(given, self.user_parameters)]
         return expected is not None and all(
             type(one) in (str, type(expected)) and str(one) == str(expected) for one in values
@@ -94,8 +94,7 @@ def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
 def _keeps_conditions(
     gateway: Gateway, table: Table, update: Statement, rewriter: Rewriter, trace: Trace
 ) -> bool:
-    """Return whether the old rows of an UPDATE meet the conditions on new ones, and it assigns none of their
-    columns."""
+    """Return whether an UPDATE's old rows meet the conditions on new rows, and it assigns none of their columns."""
     (key,), parts = trace.protected, update.change
     old = {one.sql for one in rewriter.visible(key, trace, "UPDATE")}
     new = {one.sql for one in rewriter.conditions(trace.role, key, "UPDATE", is_new=True)}

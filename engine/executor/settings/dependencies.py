@@ -1,7 +1,7 @@
-"""`enable_view_dependencies` and `enable_macro_dependencies`: what a view or macro names is not dropped or renamed.
+"""This module emulates `enable_view_dependencies` and `enable_macro_dependencies`.
 
-Promises: while one is on, it holds for all views or macros of the database, whenever they were made, and for the
-statements of this node's clients.
+They prevent dropping or renaming an object that a view or macro references. While a setting is on, it covers all views
+or macros of the database, whenever they were created, and applies to the statements of this node's clients.
 """
 
 from __future__ import annotations
@@ -33,18 +33,18 @@ _SORTS = {
     "TYPE": "type",
 }
 _Key = tuple[str, str, str]
-"""The kind of a mention, a schema and a name, in small letters."""
+"""A key has the kind of a reference, a schema and a name, in lowercase."""
 
 
 def are_kept(context: Context) -> bool:
-    """Whether anything depends on what it names."""
+    """Return whether view or macro dependencies are enforced for this session."""
     return not context.client.node and any(
         emulated_settings.is_on(context, name) for name in _SETTINGS.values()
     )
 
 
 def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
-    """Run a statement unless it takes away what others depend on; with CASCADE they go too. Raises errors.Error."""
+    """Run a statement unless it would break dependent objects. With CASCADE, drop them first. Raises errors.Error."""
     is_drop = statement.kind is StatementKind.DROP or statement.or_replace
     is_alter = statement.kind is StatementKind.ALTER and not {"ADD", "DEFAULT"} & statement.keywords
     sort = _SORTS.get(statement.target_kind.partition(" ")[0])
@@ -70,7 +70,7 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
 
 
 def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
-    """The definitions that name one of these, and those that name them in turn."""
+    """Return the views and macros that reference any object in `gone`, directly or transitively."""
     definitions = [
         one
         for one in context.gateway.catalog.definitions
@@ -91,7 +91,7 @@ def _named(context: Context, known: Mentioning) -> set[_Key]:
 
 
 def _meant(context: Context, mention: Mention, schema: str) -> _Key:
-    """What a mention means. schema: where it is looked for before `main`."""
+    """Resolve a reference in `schema`, or else in `main`."""
     catalog = context.gateway.catalog
     beside = _key(context, mention.kind, mention.name, schema)
     is_there = (mention.kind == "relation" and beside[1:] in {*catalog.tables, *catalog.grouped}) or any(

@@ -1,9 +1,8 @@
-"""SET, RESET and PRAGMA of the settings that DuckDB itself has: on which of a session's connections they are set.
+"""This module applies SET, RESET and PRAGMA of DuckDB's own settings to the right connections of a session.
 
-Promises: a setting of the session holds wherever its statements run, one of the instance for all sessions, as in
-DuckDB. None changes how the node replays its log or writes its files; a value that would do harm is refused.
-Leaves to others: which setting may reach what (`setting_classes.py`), those that duckraft keeps in DuckDB's place
-(`emulated_settings.py`).
+As in DuckDB, a session setting applies wherever the session's statements run, and a global one to all sessions. No
+setting changes how the node replays its WAL or writes its files, and harmful values are rejected. `setting_classes.py`
+classifies the settings, and `emulated_settings.py` has those that duckraft implements itself.
 """
 
 from __future__ import annotations
@@ -70,7 +69,7 @@ def apply_setting(gateway: Gateway, connections: SessionConnections, parsed: Con
 
 
 def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
-    """Record a setting of the whole instance for its restart. value: None for the default. Raises errors.Error."""
+    """Record a global setting so that it survives an instance restart. None means the default. Raises errors.Error."""
     if name == "max_memory":
         gateway.transactions.memory.set_limit(value)
         return
@@ -79,7 +78,7 @@ def _keep_global(gateway: Gateway, name: str, value: str | None) -> None:
 
 
 def given_value(connection: duck.Connection, parsed: Configuration) -> str | None:
-    """The value that a SET or PRAGMA gives, as text; None for none, and for DEFAULT. Raises errors.Error."""
+    """Return the value that a SET or PRAGMA assigns, as text, or None for no value or DEFAULT. Raises errors.Error."""
     if parsed.resets or not (parsed.assigns and parsed.value):
         return None
     if parsed.constant is not None:
@@ -109,7 +108,7 @@ def _check_is_classified(name: str) -> None:
 
 
 def _for_session(parsed: Configuration, name: str) -> str:
-    """The statement with the scope SESSION: without one, DuckDB gives some settings to the whole instance."""
+    """Return the statement with scope SESSION, since DuckDB applies some unscoped settings to the whole instance."""
     if parsed.scope == "GLOBAL":
         raise NotSupportedError(
             f'cannot set "{name}" globally because it would affect WAL replay',
@@ -122,7 +121,10 @@ def _for_session(parsed: Configuration, name: str) -> str:
 
 
 def _checked_temp_directory(gateway: Gateway, connection: duck.Connection, parsed: Configuration) -> str:
-    """Replayed rows pass through `temp_directory`: it must be writable, and RESET restores the database's own."""
+    """Return the SQL that sets `temp_directory`. RESET restores the database's own directory.
+
+    The directory must be writable, because replayed rows pass through it.
+    """
     path = given_value(connection, parsed)
     if path is None:
         return f"SET GLOBAL temp_directory = {quote_string(str(gateway.scratch.path))}"
@@ -152,7 +154,7 @@ def _check_is_harmless(name: str, parsed: Configuration) -> None:
 
 
 def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> None:
-    """Before external access ends, allow DuckDB the database's own directory, for shards that are still to be made."""
+    """Allow the database's directory before external access is disabled, so that new shards can still be created."""
     names = ("enable_external_access", "temp_directory", "allowed_directories")
     asked = ", ".join(f"system.main.current_setting('{name}')" for name in names)
     has_access, temp_directory, allowed = duck.rows(connection, f"SELECT {asked}")[0]
@@ -170,7 +172,7 @@ def _keep_access_to_shards(gateway: Gateway, connection: duck.Connection) -> Non
 
 
 def _repeat_variable(connections: SessionConnections, name: str) -> None:
-    """Give the shards the value that the gateway found: a query in it would see only one shard's rows there."""
+    """Copy a variable's value from the gateway to the shards, where its query would see only one shard's rows."""
     called = f"system.main.getvariable({quote_string(name)})"
     value, kind = duck.rows(connections.gateway, f"SELECT {called}, system.main.typeof({called})")[0]
     cast = "$1" if kind in ('"NULL"', "NULL") else f"CAST($1 AS {kind})"
@@ -180,7 +182,7 @@ def _repeat_variable(connections: SessionConnections, name: str) -> None:
 
 
 def _is_local(connection: duck.Connection, name: str) -> bool:
-    """Whether a setting has a value of this connection's own, not that of the whole instance."""
+    """Return whether a setting's value is local to this connection rather than global."""
     found = duck.rows(
         connection,
         "SELECT scope FROM system.main.duckdb_settings(include_all := true) WHERE system.main.lower(name) = ?",

@@ -1,7 +1,7 @@
-"""Settings of DuckDB's that never reach it: duckraft does what they say, or says that they have no effect here.
+"""This module stores the DuckDB settings that never reach DuckDB: duckraft emulates them, or they have no effect.
 
-Promises: they take the values that DuckDB takes, and `current_setting()` and `duckdb_settings()` show them.
-Leaves to others: what the values do (the modules beside it, and `dispatch/name_resolution`).
+They accept the same values as in DuckDB, and `current_setting()` and `duckdb_settings()` show them. The other modules
+of this package and `dispatch/name_resolution` implement their effects.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from .setting_classes import ALIASES, WITHOUT_EFFECT, canonical
 _OF_NODE = frozenset(
     {"lock_configuration", "allowed_configs", "enable_view_dependencies", "enable_macro_dependencies"}
 )
-"""Those with one value for all sessions of a node."""
+"""These settings have one value for all sessions of a node."""
 DEFAULT_POLICY, CURRENT_POLICY = (f"{one}_transaction_invalidation_policy" for one in ("default", "current"))
 REPLACEMENTS = "python_enable_replacements"
 NAMES = frozenset(
@@ -34,39 +34,39 @@ _NEVER_LOCKED = ("schema", "search_path")
 
 @dataclass(frozen=True, slots=True)
 class Value:
-    """The value of a setting as DuckDB writes it, and its type."""
+    """This is the value of a setting as DuckDB formats it, with its type."""
 
     text: str
     type: str = "VARCHAR"
 
     @property
     def sql(self) -> str:
-        """An expression for it."""
+        """Return the value as an SQL expression."""
         return f"CAST({quote_string(self.text)} AS {self.type})"
 
 
 def kept_name(name: str) -> str | None:
-    """Under which name a setting is kept; None for one that DuckDB has."""
+    """Return the canonical name of an emulated setting, or None if the setting is not emulated."""
     name = canonical(name)
     return name if name in NAMES else None
 
 
 def values(context: Context) -> Mapping[str, Value]:
-    """Those that are set for a session, by all their names."""
+    """Return the emulated settings that are set for a session, under their names and aliases."""
     found = {**context.gateway.shared(_of_node), **context.kept}
     return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
 def is_on(context: Context, name: str) -> bool:
-    """Whether a Boolean setting of the node is true."""
+    """Return whether a node-wide Boolean setting is true."""
     return context.gateway.shared(_of_node).get(name) == Value("true", "BOOLEAN")
 
 
 def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
-    """Run a SET, RESET or PRAGMA of a setting that is kept under this name. Raises errors.Error."""
+    """Run a SET, RESET or PRAGMA of the emulated setting with this canonical name. Raises errors.Error."""
     with judge() as connection:
         duck.execute(connection, sql)
-        if not name.endswith("_on_shutdown"):  # Pragmas, which no setting shows.
+        if not name.endswith("_on_shutdown"):  # Those names are pragmas, which have no value to show.
             keep(context, name, None if resets else _value_of(connection, name))
     if name in WITHOUT_EFFECT and not resets:
         context.notices.append(Notice(f'setting "{name}" has no effect: {WITHOUT_EFFECT[name]}'))
@@ -74,21 +74,21 @@ def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
 
 @contextmanager
 def judge() -> Iterator[duck.Connection]:
-    """A DuckDB of its own, which tells whether a setting takes a value."""
+    """Yield a scratch DuckDB instance for validating the values of settings."""
     with closing(duck.open_instance(threads=1)) as connection:
         duck.execute(connection, "SET enable_external_access = false")
         yield connection
 
 
 def _value_of(connection: duck.Connection, name: str) -> Value | None:
-    """What a setting is on a connection; None for NULL."""
+    """Return the value of a setting on a connection, or None for NULL."""
     asked = f"system.main.current_setting({quote_string(name)})"
     text, kind = duck.rows(connection, f"SELECT CAST({asked} AS VARCHAR), system.main.typeof({asked})")[0]
     return None if text is None else Value(text, kind)
 
 
 def keep(context: Context, name: str, value: Value | None) -> None:
-    """Give a setting a value that was checked; None: its default. Raises errors.Error."""
+    """Store the validated value of a setting, or reset it for None. Raises errors.Error."""
     found = context.gateway.shared(_of_node) if name in _OF_NODE else context.kept
     if value is None:
         found.pop(name, None)
@@ -98,7 +98,7 @@ def keep(context: Context, name: str, value: Value | None) -> None:
 
 
 def show(context: Context) -> None:
-    """Tell `duckdb_settings()` what the session has. Raises errors.Error."""
+    """Publish the session's emulated settings to `duckdb_settings()`. Raises errors.Error."""
     path = context.search_path or SearchPath()
     shown = {name: value.text for name, value in values(context).items()}
     shown |= {"search_path": str(path), "schema": path.current.schema}
@@ -110,9 +110,9 @@ def show(context: Context) -> None:
 
 
 def check_unlocked(context: Context, name: str) -> None:
-    """Raise DataError if `lock_configuration` keeps a setting of DuckDB's as it is.
+    """Raise DataError if `lock_configuration` forbids changing a DuckDB setting.
 
-    DuckDB's own lock would keep the connections that are made later from getting their settings.
+    The lock is emulated because DuckDB's own would prevent configuring connections that are opened later.
     """
     if not is_on(context, "lock_configuration") or context.client.node or name in _NEVER_LOCKED:
         return

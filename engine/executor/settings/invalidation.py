@@ -1,6 +1,7 @@
-"""`default_transaction_invalidation_policy` and `current_…`: whether a mistake of syntax or names ends a transaction.
+"""This module emulates `default_transaction_invalidation_policy` and `current_transaction_invalidation_policy`.
 
-Where it does not, each statement costs a savepoint, and the rows of a query are read before it returns.
+They decide whether a syntax or name error aborts a transaction. If it does not, each statement costs a savepoint, and
+the rows of a query are read before it returns.
 """
 
 from __future__ import annotations
@@ -19,9 +20,9 @@ _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
 
 
 def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
-    """Run a statement of the client. Raises errors.Error."""
+    """Run a client statement under the session's invalidation policy. Raises errors.Error."""
     if context.connections.transactions.explicit is None:
-        context.kept.pop(CURRENT_POLICY, None)  # It was that of a transaction which has ended.
+        context.kept.pop(CURRENT_POLICY, None)  # This policy belonged to a transaction that has ended.
         return run()
     policy = context.kept.get(CURRENT_POLICY) or context.kept.get(DEFAULT_POLICY)
     if (

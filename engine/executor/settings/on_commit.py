@@ -1,7 +1,7 @@
-"""ON COMMIT of a temporary table: what becomes of it when a transaction ends.
+"""This module implements the ON COMMIT clause of temporary tables.
 
-Promises: no later statement of the session finds what was to go. It goes when the next one begins, so that the rows
-of the last can still be read.
+No later statement of the session sees what the clause removes. The action is deferred until the next statement begins,
+so that the rows of the previous one can still be read.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DR
 
 
 def create(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
-    """Run a CREATE TEMPORARY TABLE. run: runs one without ON COMMIT. Raises errors.Error."""
+    """Run a CREATE TEMPORARY TABLE. `run` executes it without the ON COMMIT clause. Raises errors.Error."""
     sql, action = cut_on_commit(statement.text)
     is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
     if action == DELETE_ROWS and not is_postgresql:
@@ -42,7 +42,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
 
 
 def catch_up(context: Context) -> None:
-    """Before a statement of the client: do what was due when the last transaction ended. Raises errors.Error."""
+    """Run the ON COMMIT actions of the last transaction, before a client statement. Raises errors.Error."""
     transaction = context.connections.transactions.explicit
     for name, (action, used_in) in list(context.on_commit.items()):
         if transaction is not None and used_in is transaction:

@@ -1,6 +1,6 @@
-"""USE, SET schema and SET search_path. Promises: each schema that they name is there at that moment, as in DuckDB.
+"""This module runs USE, SET schema and SET search_path. As in DuckDB, each named schema must exist at that time.
 
-Leaves to others: what names mean by the path (`dispatch/name_resolution`). DuckDB's own paths stay as they are.
+`dispatch/name_resolution` resolves names by the path. DuckDB's own search paths are never changed.
 """
 
 from __future__ import annotations
@@ -54,13 +54,13 @@ def set_path(context: Context, parsed: Configuration) -> None:
 
 
 def take_path(context: Context, path: SearchPath | None) -> None:
-    """Have the session's names mean what a path says from now on; None for no path. Raises errors.Error."""
+    """Set the session's search path, or clear it for None. Raises errors.Error."""
     context.search_path = path
     emulated_settings.show(context)
 
 
 def leave_dropped(context: Context, statement: Statement) -> None:
-    """Behind a DROP: if it was of the current schema, `main` is that from now on, as in DuckDB. Raises errors.Error."""
+    """Switch to `main` after the current schema has been dropped, as DuckDB does. Raises errors.Error."""
     path = context.search_path
     if path is None or not path.ends_in_main or statement.object_kind != "SCHEMA":
         return
@@ -87,7 +87,7 @@ def check_is_not_current(context: Context, statement: Statement) -> None:
 
 
 def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str, ...]]:
-    """The names in the value that a statement gives."""
+    """Return the names in the value that a statement assigns."""
     found = name_at(parsed.value, 0)
     if found is not None and found[1] == len(parsed.value):
         return [found[0]]
@@ -95,7 +95,7 @@ def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str
 
 
 def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> Place:
-    """What a name in a path means: a schema of the current database, before another database. current: its name."""
+    """Resolve a path entry. A schema of the `current` database takes precedence over a database of that name."""
     if len(name) == 1:
         candidates = [Place(current, name[0]), Place(name[0], MAIN)]
     else:

@@ -1,9 +1,10 @@
-"""`enable_profiling` and `profiling_output`: a profile of the user's statement, and of none that duckraft runs for it.
+"""This module emulates `enable_profiling` and `profiling_output`, so that only the user's statement is profiled.
 
-DuckDB keeps the profile of what a connection has run last. So the session's connections keep theirs without writing
-it, and that of the connection which gave a query's rows is taken when the last one is read.
-Promises: a profile in JSON has the user's text. What ran on several connections or nodes, as changes do, has its time
-and no operators. A profile that cannot be written fails no statement; a warning tells of it.
+DuckDB keeps the profile of each connection's last statement. The session's connections therefore profile without
+output, and when a query's last row is read, the profile is taken from the connection that produced the rows.
+
+A JSON profile contains the user's SQL. A statement that ran on several connections or nodes, as writes do, reports its
+time but no operators. Failing to write a profile causes only a warning.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ SWITCHES = frozenset(
         "profiling_mode",
     }
 )
-"""The settings and pragmas by which profiles are asked for."""
+"""These settings and pragmas control profiling."""
 
 _ARGUMENTS = {
     "format": FORMAT,
@@ -48,19 +49,19 @@ _ARGUMENTS = {
     "mode": "profiling_mode",
     "metrics": "tracked_metrics",
 }
-"""The settings that the arguments of `CALL enable_profiling` stand for, in the order in which they are set."""
+"""This maps the arguments of `CALL enable_profiling` to settings, in the order in which they are set."""
 _SILENT = "no_output"
 _DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
-"""Formats in which DuckDB's client gives a profile; for the others it has `text`."""
+"""DuckDB's client can render a profile in these formats. All others fall back to `text`."""
 
 
 def switch(context: Context, parsed: Configuration) -> None:
     """Run a SET, RESET or PRAGMA of one of `SWITCHES`. Raises errors.Error."""
     before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
     with emulated_settings.judge() as judge:
-        if FORMAT in before:  # It refuses a file whose name does not fit the format.
+        if FORMAT in before:  # DuckDB rejects a file name that does not match the format.
             duck.execute(judge, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
-        # It cannot be asked what came of it: it would write the profile of that.
+        # The resulting value cannot be queried, because DuckDB would write a profile of that query.
         duck.execute(judge, parsed.text)
     form, output = before.get(FORMAT), before.get(OUTPUT)
     name, value = parsed.name, given_value(context.connections.gateway, parsed)
@@ -79,7 +80,7 @@ def switch(context: Context, parsed: Configuration) -> None:
 
 def call(context: Context, sql: str, parsed: Call) -> Result:
     """Run `CALL enable_profiling(…)` or `CALL disable_profiling()`. Raises errors.Error."""
-    duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB judges the arguments.
+    duck.rows(context.connections.gateway, f"EXPLAIN {sql}")  # DuckDB validates the arguments.
     given = {name or "metrics": value for name, value in parsed.arguments.items()}
     if "format" not in given:
         switch(context, parse_configuration(f"PRAGMA {parsed.function}"))
@@ -90,7 +91,7 @@ def call(context: Context, sql: str, parsed: Call) -> Result:
 
 
 def watch(context: Context, sql: str, result: Result) -> None:
-    """Have the profile of a statement that has just run written, when its last row is read."""
+    """Arrange for the profile of the statement that has just run to be written when its last row is read."""
     form = context.kept[FORMAT].text
     statement = Statement(sql)
     if form == _SILENT or statement.kind is StatementKind.SETTING or "_profiling" in sql[:30].lower():
@@ -100,14 +101,14 @@ def watch(context: Context, sql: str, result: Result) -> None:
         return
     source = getattr(
         result.source, "connection", result.source
-    )  # Of a merge over streams, that of the merge.
+    )  # With streamed fragments, this is the merge's connection.
     source = source if isinstance(source, duck.Connection) else None
     output = context.kept.get(OUTPUT)
     execution = context.execution
     write = partial(_write, context, execution.statement, execution.started_at, source, form, output)
     if result.streaming:
         result.on_last_row = write
-        result.keep(BATCH_ROWS)  # Most results end here, whether anybody reads them or not.
+        result.keep(BATCH_ROWS)  # This completes most results, even if the client never reads them.
     else:
         write()
 
@@ -125,7 +126,7 @@ def _write(
         if output is None:
             context.notices.append(Notice(text.rstrip()))
             return
-        # By DuckDB, whose settings say which files may be written.
+        # Write through DuckDB, whose settings decide which files are allowed.
         with context.gateway.asking(about_rows=False) as connection:
             copy = f"COPY (SELECT encode($1::VARCHAR)) TO {quote_string(output.text)} (FORMAT blob)"
             duck.execute(connection, copy, [text])
@@ -138,7 +139,7 @@ def _profile(statement: str, time_s: float, source: duck.Connection | None, form
     if form != "json":
         if source is None:
             return f"{statement}\nTotal Time: {time_s:.4f}s\n"
-        drawn: Any = form if form in _DRAWN else "text"  # The client's types know fewer formats than it has.
+        drawn: Any = form if form in _DRAWN else "text"  # The client's type stubs lack some of its formats.
         return duck.guarded(partial(source.get_profiling_information, drawn))
     whole = {"sql": statement, "total_time": time_s}
     if source is None:

@@ -32,23 +32,23 @@ _ROW_SECURITY = Setting(ROW_SECURITY, "on", boolean())
 
 
 def is_security_setting(name: str) -> bool:
-    """Return whether a lowercase name is one of these settings."""
+    """Return whether a lowercase name is `role`, `row_security` or a custom setting."""
     return "." in name or name in DEFAULTS
 
 
 def variable_sql(name: str, value: str | None) -> str:
-    """Return the statement that gives a variable a text, or removes it."""
+    """Return the statement that sets a variable to a string, or resets it for None."""
     variable = f"VARIABLE {quote_identifier(name)}"
     return f"RESET {variable}" if value is None else f"SET {variable} = {quote_string(value)}"
 
 
 class SecuritySettings:
-    """These belong to one session. All names are in lowercase."""
+    """This class stores the security settings of one session. All names are lowercase."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self.values: dict[str, str | None] = {}
-        """The session has set these, or removed them again."""
+        """The session has set these values. None marks a setting that it has reset."""
         self.variables: dict[str, str | None] = {}
         """DuckDB's variables have these values."""
         self.local_in: Transaction | None = None
@@ -56,7 +56,7 @@ class SecuritySettings:
         self._outer: dict[str, str | None] = {}
         self._definitions: tuple[Catalog | None, bool] = (None, False)
         self._unread = {CURRENT_USER, SESSION_USER}
-        """Every user has these, so they become variables only once a text has named them."""
+        """Every user has these settings, so they become variables only once some SQL has named them."""
 
     def get(self, name: str) -> str | None:
         """Return the value in force."""
@@ -168,7 +168,7 @@ class SecuritySettings:
             - (self._unread - self.values.keys())
         ):
             if (value := self.get(name)) != self.variables.get(name):
-                self.variables[name] = "\0"  # It is unknown if a connection fails.
+                self.variables[name] = "\0"  # The value stays unknown if a connection fails.
                 duck.execute(connections.gateway, sql := variable_sql(name, value))
                 connections.repeat_on_shards(f"VARIABLE {name}", sql)
                 self.variables[name] = value

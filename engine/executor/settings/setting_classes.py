@@ -1,9 +1,10 @@
-"""Every setting of DuckDB, classified by what it may reach.
+"""This module classifies every DuckDB setting by what it may affect.
 
-One DuckDB instance serves a node's sessions, replays its log and writes its shard files. A setting reaches that
-instance only if it is listed here as neutral, or as one of a session.
-Promises: a setting that a later DuckDB adds is refused until it is classified; a test lists such settings.
-Leaves to others: applying them (`duckdb_settings.py`), those that duckraft implements itself (`emulated_settings.py`).
+One DuckDB instance serves a node's sessions, replays its WAL and writes its shard files. A setting reaches that
+instance only if it is listed here as neutral or session-only. A setting added by a later DuckDB is rejected until it is
+classified, and a test lists such settings.
+
+`duckdb_settings.py` applies the settings, and `emulated_settings.py` has those that duckraft implements itself.
 """
 
 from __future__ import annotations
@@ -67,14 +68,17 @@ _VALUES = """
     calendar error_on_division_by_zero ieee_floating_point_ops integer_division json_geometry_format
     regex_match_operator_semantics scalar_subquery_error_on_multiple_rows timezone
 """
-"""These change what an expression returns. The log records them with each write (`storage/settings.py`), but for the
-one about subqueries: a write that has one is logged as rows."""
+"""These settings change what an expression returns.
+
+The WAL records them with each write (`storage/settings.py`). The subquery setting is an exception, because a write with
+a subquery is logged as rows.
+"""
 
 NEUTRAL = words(
     f"{_RESOURCES} {_PLANS} {_EXTERNAL_DATA} {_EXTENSIONS_AND_SECRETS} {_DIAGNOSTICS} {_FIXED_AT_START} {_VALUES}"
     " default_collation show_behavior"
 )
-"""Passed to DuckDB, in any scope. `duckdb_settings.py` refuses some values."""
+"""These settings are passed to DuckDB in any scope. `duckdb_settings.py` rejects some values."""
 
 SESSION_ONLY = words(
     """
@@ -84,10 +88,10 @@ SESSION_ONLY = words(
     order_by_non_integer_literal pivot_limit table_function_identifier_conversion
     """
 )
-"""Passed to the session's connections only. For the instance they would fail or reorder the node's own statements."""
+"""These settings reach only the session's connections. Globally, they would fail or reorder internal statements."""
 
 REFUSED = {"debug_verification_mode": "it would apply to every database in this process"}
-"""By name: why."""
+"""This maps each rejected setting to the reason."""
 
 _CHECKPOINTS = "duckraft schedules checkpoints itself, and they contain only what is durable in the WAL"
 _FILES = "duckraft controls how shard files are written; for other files, pass the options to ATTACH"
@@ -128,9 +132,9 @@ _WITHOUT_EFFECT = {
     "errors already have SQLSTATE, hint and position fields": "errors_as_json",
 }
 WITHOUT_EFFECT = {name: why for why, names in _WITHOUT_EFFECT.items() for name in names.split()}
-"""Accepted with a notice, and never passed to the instance. By name: why."""
+"""These settings are accepted with a notice that gives this reason, and are never passed to the instance."""
 
 
 def canonical(name: str) -> str:
-    """The name under which a setting is classified. name: in lower case."""
+    """Resolve a lowercase setting name or alias to the name under which it is classified."""
     return ALIASES.get(name, name)

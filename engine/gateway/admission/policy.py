@@ -194,7 +194,8 @@ class Policy:
             if scan.paused_at + GRACE_S <= now:
                 self.running.remove(scan)
             elif scan.lease_ends_at <= now and scan.shape not in self._estimates_s:
-                self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])  # It is not cheap, whenever it may end.
+                # The shape is not cheap, however soon this scan ends.
+                self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])
 
     def _release_held(self) -> None:
         for role, held in list(self._held.items()):

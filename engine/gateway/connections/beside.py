@@ -1,9 +1,10 @@
-"""What a transaction does beside the database, to temporary tables and attached databases, and how that is undone.
+"""This module keeps an undo log for a transaction's changes to temporary objects and attached databases.
 
-DuckDB has committed it by then: one of its own transactions would keep the session from seeing what others commit.
-Tables are known by DuckDB's numbers for them: names may be exchanged, or taken by others.
-Promises: undoing drops the tables, views and sequences that were made, and gives temporary tables their rows back.
-Leaves to others: telling the user that all else stays (`executor/`).
+DuckDB commits these changes immediately, because an open DuckDB transaction would hide other sessions' commits. Objects
+are identified by their OIDs, since names can be swapped or reused.
+
+Undoing drops the tables, views and sequences that were created, and restores the rows of temporary tables. `executor/`
+notifies the user that all other changes remain.
 """
 
 from __future__ import annotations
@@ -20,14 +21,14 @@ from ..shards.definitions import defaults_and_generated
 
 KINDS = ("TABLE", "VIEW", "SEQUENCE")
 OUR_OWN = ("duckraft_", "__duckraft_")
-"""How the names of tables begin that a statement makes for itself, and drops."""
+"""These prefixes mark the internal tables that a statement creates and drops itself."""
 
 _NAMED = "system.main.lower(name) = system.main.lower(?)"
 
 
 @dataclass(frozen=True, slots=True)
 class _Change:
-    """copy: the table that has the rows which it had; empty if it was made."""
+    """This is an undo record. `copy` names the table with the previous rows, or is empty for a created object."""
 
     kind: str
     oid: int
@@ -35,23 +36,23 @@ class _Change:
 
 
 class Beside:
-    """That of a session's open transaction. Each connection is the session's own to the gateway."""
+    """This is the undo log of a session's open transaction. Each method takes the session's gateway connection."""
 
     def __init__(self) -> None:
         self._changes: list[_Change] = []
         self._kept: set[str] = set()
-        """The temporary tables, by folded name, that need no copy before the next savepoint."""
+        """These temporary tables, by folded name, need no copy before the next savepoint."""
         self.has_lasting = False
-        """Whether it has changed rows in an attached database."""
+        """This is true if the transaction has written rows in an attached database."""
 
     def mark(self) -> int:
-        """A point to which `undo` can go back."""
+        """Return a position to which `undo` can roll back."""
         self._kept.clear()
         return len(self._changes)
 
     @contextmanager
     def defining(self, connection: duck.Connection, kind: str, name: str) -> Iterator[None]:
-        """While a statement may make, rename or drop something. What takes the place of another thing stays."""
+        """Record the objects that the block's DDL creates. One that replaces an existing object is not undone."""
         self._kept.clear()
         before = {found[:2] for found in _listed(connection, kind, _NAMED, name)} if kind in KINDS else None
         yield
@@ -61,7 +62,7 @@ class Beside:
                 self._kept.update([name.lower()] if place[0] == "temp" else [])
 
     def keep_rows(self, connection: duck.Connection, name: str) -> None:
-        """The rows of a temporary table are about to change. Raises errors.Error."""
+        """Save the rows of a temporary table that is about to be written. Raises errors.Error."""
         if name.lower() in self._kept or name.startswith(OUR_OWN):
             return
         for *place, oid in _listed(connection, "TABLE", f"temporary AND {_NAMED}", name):
@@ -73,7 +74,7 @@ class Beside:
         self._kept.add(name.lower())
 
     def undo(self, connection: duck.Connection, mark: int = 0) -> None:
-        """Undo what was done since a mark; what cannot be, stays."""
+        """Undo the changes since a mark, and skip those that cannot be undone."""
         for change in reversed(self._changes[mark:]):
             with suppress(Error), interruption.undisturbed():
                 for *place, _ in _listed(connection, change.kind, "oid = ?", change.oid):
@@ -82,11 +83,11 @@ class Beside:
 
     @property
     def is_empty(self) -> bool:
-        """Whether there is nothing to undo or forget."""
+        """Return whether the log has no records."""
         return not self._changes
 
     def forget(self, connection: duck.Connection, mark: int = 0) -> None:
-        """What was done since a mark stays as it is now."""
+        """Discard the records since a mark, without undoing them."""
         while len(self._changes) > mark:
             if copy := self._changes.pop().copy:
                 with suppress(Error):
@@ -114,7 +115,7 @@ def _full(place: list[str]) -> str:
 def _listed(
     connection: duck.Connection, kind: str, condition: str, value: object
 ) -> list[tuple[str, str, str, int]]:
-    """(database, schema, name, number) of some things of a kind."""
+    """Return (database, schema, name, OID) for the objects of a kind that satisfy a condition."""
     one = kind.lower()
     columns = f"database_name, schema_name, {one}_name AS name, {one}_oid AS oid"
     return duck.rows(

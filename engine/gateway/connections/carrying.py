@@ -1,9 +1,8 @@
-"""Rows of queries on some connections, brought at once into a table of another connection.
+"""This module copies the rows of queries on some connections into a table on another connection.
 
-A transaction that has written on a shard sees its rows on one connection only. Whoever else needs them gets a copy.
-Promises: values arrive as they were; memory is bounded by some batches, the table is DuckDB's to spill. An error of a
-source is raised as it was there.
-Leaves to others: which rows (`overlay.py`), types that Arrow changes (`transport.py`).
+A transaction's uncommitted rows on a shard are visible on only one connection, so any other connection needs a copy.
+Values arrive unchanged. Only a few batches are in memory, and DuckDB can spill the table. A source's error is raised
+unchanged. `overlay.py` chooses the rows, and `transport.py` handles the types that Arrow changes.
 """
 
 from __future__ import annotations
@@ -24,25 +23,25 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 BATCH_ROWS = 122_880
-"""DuckDB's row group."""
+"""This is the size of a DuckDB row group."""
 
 _ARRIVING = "__duckraft_arriving"
 
 Source = tuple[duck.Connection, str]
-"""A connection, and a query that it runs."""
+"""A source is a connection and the query that it runs."""
 
 
 def make_like(
     connection: duck.Connection, table: str, query: str, parameters: Parameters = None
 ) -> list[Column]:
-    """Make `table`, a temporary one with the columns of a query, collations included. Raises errors.Error."""
+    """Create an empty temporary table with a query's columns and collations, and describe it. Raises errors.Error."""
     sql = f"CREATE TEMP TABLE {table} AS SELECT * FROM ({query}\n) LIMIT 0"
     duck.execute(connection, sql, parameters_in(query, parameters))
     return described(connection, f"FROM {table}")
 
 
 def described(connection: duck.Connection, query: str, parameters: Parameters = None) -> list[Column]:
-    """The columns of a query. Raises errors.Error."""
+    """Return the columns of a query. Raises errors.Error."""
     found = duck.rows(connection, f"DESCRIBE {query}", parameters_in(query, parameters))
     return [Column(str(row[0]), str(row[1])) for row in found]
 
@@ -55,11 +54,10 @@ def bring(
     states: States | None = None,
     parameters: Parameters = None,
 ) -> None:
-    """Insert the rows of all sources into a table of `target`.
+    """Insert the rows of all sources into a table on `target`. Raises errors.Error.
 
-    columns: those of the table and of every source, of types that `transport.can_be_carried`. states: as there.
-    parameters: of the statement; each source gets those that it uses. The connections must have no open result.
-    Raises errors.Error.
+    The table and every source have these `columns`, which must pass `transport.can_be_carried` with `states`. Each
+    source gets those of the statement's `parameters` that it uses. The connections must have no open result.
     """
     selected = [(connection, f"SELECT {leaving(columns)} FROM ({sql}\n)") for connection, sql in sources]
     rows = _Rows(selected, parameters)
@@ -74,15 +72,16 @@ def bring(
 
 
 class _Rows:
-    """The rows of the sources, one after the other."""
+    """This class reads the sources one after another."""
 
     def __init__(self, sources: Sequence[Source], parameters: Parameters) -> None:
         self._sources = sources
         self._parameters = parameters
-        self._context = contextvars.copy_context()  # Here: DuckDB may ask for a batch in a thread of its own.
+        # Copy it now: DuckDB may fetch batches from its own threads.
+        self._context = contextvars.copy_context()
 
     def batches(self) -> Generator[pa.RecordBatch, None, None]:
-        """Arrow batches with at least one row each."""
+        """Yield the non-empty Arrow batches of all sources."""
         with closing(self._read()) as rows:
             while (batch := self._context.run(next, rows, None)) is not None:
                 yield batch

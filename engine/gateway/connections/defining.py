@@ -1,12 +1,13 @@
-"""The locks of a session's DDL, and the rows that its transaction has written before.
+"""This module takes the locks for a session's DDL, and handles the rows that its transaction wrote earlier.
 
-A change of definitions reads and writes the shards by several connections, which see only what is committed. So what
-the transaction has written until then is committed for it, and is undone with the definitions. A *level* begins with
-the first change, and with the first behind each savepoint; going back to a savepoint is undoing its level, and making
-again what the writers had done by then.
-Promises: from its first change to its end nobody else changes definitions. Nobody else writes the tables that
-it has changed, or has written before a change.
-Leaves to others: the way back (`Undo`), and that nobody uses what is not committed (`executor/uncommitted_ddl.py`).
+DDL accesses the shards through several connections, which see only committed rows. The transaction's earlier writes are
+therefore committed first, and are undone together with the DDL. A *level* begins with the first DDL statement, and with
+the first one after each savepoint. Rolling back to a savepoint undoes its level, and replays what the writers had done
+up to the savepoint.
+
+From a transaction's first DDL to its end, no other transaction runs DDL, or writes the tables that it has altered or
+has written before DDL. `Undo` implements the rollback, and `executor/uncommitted_ddl.py` keeps other sessions from
+using uncommitted DDL.
 """
 
 from __future__ import annotations
@@ -38,14 +39,17 @@ _TURN: Lock = (DEFINITIONS, Mode.EXCLUSIVE)
 
 @dataclass(frozen=True, slots=True)
 class _Written:
-    """What the writers had done when a level began, by shard, and what was locked for it."""
+    """This records the operations of each shard's writer at the start of a level, and the rows locked for them."""
 
     operations: Mapping[int, Sequence[Operation]] = field(default_factory=dict)
     locked: Sequence[Locked] = ()
 
 
 class Defining:
-    """That of one session. Used by its thread. before_commit: as in `SessionTransactions`."""
+    """This is the DDL state of one session, used only by its thread.
+
+    `SessionTransactions` describes `before_commit`.
+    """
 
     def __init__(
         self, transactions: SessionTransactions, savepoints: Savepoints, before_commit: Callable[[], None]
@@ -55,15 +59,15 @@ class Defining:
         self._before_commit = before_commit
         self._levels: list[_Written] = []
         self.transaction: Transaction | None = None
-        """The one that has changed definitions, until they are kept or undone."""
+        """This transaction has run DDL that has not yet been finalized or undone."""
         self.temporary_texts: dict[str, str] = {}
-        """By name, what has defined the session's temporary views and macros, through which it may read."""
+        """This maps the names of the session's temporary views and macros, which may read tables, to their SQL."""
         self.admitted_version = 0
-        """That of the catalog by which the running statement was found to use nothing that is uncommitted."""
+        """At this catalog version, the running statement was found to use no uncommitted DDL."""
 
     @property
     def level(self) -> int:
-        """How many levels the open transaction has begun."""
+        """Return the number of levels that the open transaction has begun."""
         return len(self._levels)
 
     @property
@@ -87,9 +91,10 @@ class Defining:
     ) -> DdlScope:
         """Take the locks for a DDL statement, and return its scope. Raises errors.Error.
 
-        Only one transaction runs DDL at a time. Unless it has already run some, it gives that turn up while it waits
-        for tables, and gives the tables up while it waits for the turn. So neither wait delays unrelated statements.
-        wait: waits for the transactions that other processes have open on the tables.
+        The DDL lock lets only one transaction run DDL at a time. Unless the transaction has already run DDL, it
+        releases that lock while it waits for tables, and releases the tables while it waits for that lock. Neither wait
+        thus delays unrelated statements. `wait` waits for the transactions that other processes have open on the
+        tables.
         """
         own, owner = self._transactions, transaction.id
         locks, taken, has_waited = own.shared.locks, list[Lock](), False
@@ -112,7 +117,7 @@ class Defining:
                     locks.release(owner, *taken.pop())
                 self._acquire(transaction, _TURN)
         transaction.keeps_definitions = transaction.has_looked = True
-        own.shared.show()  # What waits in memtables fits only the present definitions.
+        own.shared.show()  # Flush the memtables, whose rows fit only the current schema.
         own.check_layout()
         return scope
 
@@ -135,7 +140,7 @@ class Defining:
                     self._transactions.shared.locks.release(transaction.id, *taken.pop())
 
     def wait(self) -> None:
-        """Return when the transaction has ended that has changed definitions, if there is one. Raises errors.Error."""
+        """Wait for the end of the transaction that has uncommitted DDL, if there is one. Raises errors.Error."""
         own = self._transactions
         if own.shared.definitions is not None:
             own.shared.locks.acquire(own.session, DEFINITIONS, Mode.SHARED, timeout_s=own.lock_timeout_s)
@@ -149,9 +154,9 @@ class Defining:
         own.shared.locks.acquire(transaction.id, *lock, timeout_s=own.lock_timeout_s, yields=yields)
 
     def prepare(self, transaction: Transaction, is_affected: Callable[[str], bool]) -> None:
-        """Give the writers all that the transaction has written, once its DDL has the locks. Raises errors.Error.
+        """Spill all of the transaction's writes to its writers, once its DDL has the locks. Raises errors.Error.
 
-        is_affected: tells by their names the tables whose deferred keys have to be checked now.
+        `is_affected` selects, by name, the tables whose deferred constraints must be checked now.
         """
         own = self._transactions
         if transaction.snapshot is not None:
@@ -163,11 +168,11 @@ class Defining:
             self._before_commit()
 
     def written(self, transaction: Transaction) -> frozenset[tuple[str, str]]:
-        """The keys of the tables of which it may have changed rows."""
+        """Return the keys of the tables that the transaction may have written."""
         return tables_of((whole for whole, _ in transaction.locked), transaction.changed_shards)
 
     def begin_level(self, transaction: Transaction) -> bool:
-        """Begin a level, if the change that comes needs one; whether it does. Raises errors.Error."""
+        """Begin a level if the next DDL statement needs one, and return whether it did. Raises errors.Error."""
         is_saved = self._savepoints.has_at(self.level)
         if is_saved:
             operations = {number: list(one.operations()) for number, one in transaction.writers.items()}
@@ -181,7 +186,7 @@ class Defining:
 
     @contextmanager
     def alone(self, transaction: Transaction) -> Iterator[None]:
-        """Commit what the transaction has written; while the block runs the session is in none. Raises errors.Error."""
+        """Commit the transaction's writes so far, and run the block outside the transaction. Raises errors.Error."""
         own = self._transactions
         own.shared.commit(own.shared.split_off(transaction))
         own.snapshots.release("COMMIT")
@@ -191,11 +196,14 @@ class Defining:
             yield
         finally:
             own.current = transaction
-            own.shared.locks.enlist(transaction.id, own.session)  # Others of the session have come and gone.
+            # The session has run other transactions meanwhile.
+            own.shared.locks.enlist(transaction.id, own.session)
 
     def go_back(self, transaction: Transaction, savepoint: Savepoint) -> None:
-        """Undo the definitions since a savepoint, if there are any. The writers have then recorded what they had at
-        it, and are to begin anew. Raises errors.Error, and the transaction has failed."""
+        """Undo any DDL since a savepoint. Raises errors.Error, in which case the transaction has failed.
+
+        The writers are left with the operations that they had recorded at the savepoint, and must be restarted.
+        """
         if savepoint.level == self.level:
             return
         own, written = self._transactions, self._levels[savepoint.level]
@@ -215,7 +223,7 @@ class Defining:
                     writer.record(operation)
 
     def committing(self, transaction: Transaction) -> AbstractContextManager[None]:
-        """While the transaction commits, or is prepared: what it has defined stays if it does. Raises errors.Error."""
+        """Wrap a commit or prepare, so that the transaction's DDL shares its outcome. Raises errors.Error."""
         return self._committing(transaction) if self._levels else nullcontext()
 
     @contextmanager
@@ -228,9 +236,9 @@ class Defining:
             yield
 
     def settle(self, *, waits: bool = True) -> None:
-        """Keep or undo what the transaction has defined, unless it is prepared. What fails, the next change tries.
+        """Finalize or undo the transaction's DDL, unless it is prepared. The next DDL retries whatever fails.
 
-        waits: False if another thread than the session's has ended it, which has other things to do.
+        If another thread has ended the transaction, it passes `waits=False` so that this runs in the background.
         """
         if self.transaction is None:
             return

@@ -1,7 +1,7 @@
-"""Rows that come with a statement, which reads them once as the table HANDED_IN.
+"""This module manages the rows that are uploaded with a statement, which reads them once as the table `HANDED_IN`.
 
 Registering them with DuckDB and removing them again is a sixth of the work for a small batch. They are therefore
-registered only when the statement first asks for its connection, and not at all if a load has taken them before.
+registered only when the statement first asks for its connection, and not at all if a load has already taken them.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 class HandedRows:
-    """The rows of one statement. cleanup: is closed when the statement ends."""
+    """These are the uploaded rows of one statement. `cleanup` is closed when the statement ends."""
 
     def __init__(self, rows: pa.RecordBatchReader, cleanup: ExitStack, *, is_from_coordinator: bool) -> None:
         self.schema = rows.schema
         self.is_from_coordinator = is_from_coordinator
         self.refusal: Error | None = None
-        """Why DuckDB has not registered them."""
+        """This is the error if DuckDB could not register the rows."""
         self._rows = rows
         self._cleanup = cleanup
         self._is_pending = True
@@ -36,7 +36,7 @@ class HandedRows:
         return self._rows
 
     def register(self, connection: duck.Connection) -> None:
-        """Make the rows a table unless that was done. This never raises, because its caller may be rolling back."""
+        """Register the rows as a table, at most once. This never raises, because its caller may be rolling back."""
         if self._is_pending:
             self._is_pending = False
             try:

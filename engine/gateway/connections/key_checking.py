@@ -1,6 +1,6 @@
-"""When the keys that a transaction may have broken are checked: behind its statement, or at COMMIT.
+"""This module schedules a transaction's key constraint checks: after the statement, or deferred until COMMIT.
 
-Leaves to others: which these are (`executor/dml/keys/`), and the check itself (`constraints/checks.py`).
+`executor/dml/keys/` decides which checks are needed, and `constraints/checks.py` implements them.
 """
 
 from __future__ import annotations
@@ -17,41 +17,42 @@ if TYPE_CHECKING:
 
 
 class Check(Protocol):
-    """That of one key."""
+    """A `Check` verifies one unique or foreign key constraint."""
 
     @property
     def about(self) -> Hashable:
-        """What checks have in common that can be one."""
+        """Return a key that is equal for checks that can be merged."""
 
     @property
     def name(self) -> str:
-        """That of the constraint."""
+        """Return the name of the constraint."""
 
     def is_deferred(self, *, told: bool | None) -> bool:
-        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+        """Return whether the check is deferred until COMMIT, given the mode from SET CONSTRAINTS, if any."""
 
     def together(self, other: Self) -> Self:
-        """A check for both."""
+        """Return one check that covers this one and `other`."""
 
     def outlasting(self, is_affected: Callable[[str], bool]) -> Self | None:
-        """The same for rows that are committed by then; None if a table of it, by its name, is affected."""
+        """Adapt the check to run after DDL has committed its rows. Return None if that DDL affects its tables."""
 
     def run(self) -> None:
-        """Raise IntegrityError if the key does not hold."""
+        """Raise IntegrityError if the constraint is violated."""
 
 
 @dataclass(frozen=True, slots=True)
 class CheckingState:
-    """waiting: the checks that wait for COMMIT, by what they are about.
+    """This is the state of a transaction's deferred constraints.
 
-    modes: by folded name of a constraint, whether SET CONSTRAINTS has deferred it; under the empty name all others.
+    `waiting` has the checks that are deferred until COMMIT, by merge key. `modes` maps folded constraint names to
+    whether SET CONSTRAINTS has deferred them, where the empty name stands for all others.
     """
 
     waiting: Mapping[Hashable, Check] = field(default_factory=dict)
     modes: Mapping[str, bool] = field(default_factory=dict)
 
     def defers(self, check: Check) -> bool:
-        """Whether a check waits."""
+        """Return whether a check is deferred in this state."""
         return check.is_deferred(told=self.modes.get(check.name.lower(), self.modes.get("")))
 
 
@@ -60,25 +61,25 @@ _AT_FIRST = CheckingState()
 
 @dataclass(slots=True)
 class Work:
-    """What is left to do for a statement: what its foreign keys do, which may add more; then the checks."""
+    """This is a statement's pending work: first its foreign key actions, which may add more, and then its checks."""
 
     actions: deque[Callable[[], None]] = field(default_factory=deque)
     checks: list[Check] = field(default_factory=list)
 
 
 class KeyChecking:
-    """The checks of one session's transactions, one after another. Used by the thread of the session."""
+    """This class runs or defers the checks of one session's transactions. Only the session's thread uses it."""
 
     def __init__(self, transactions: SessionTransactions) -> None:
         self._transactions = transactions
         self._state = _AT_FIRST
         self.work: Work | None = None
-        """That of the statement that runs, if it can break a key."""
+        """This is the pending work of the running statement, if it can violate a key."""
         self.on_staged: Callable[[Sequence[Any], str], None] | None = None
-        """If set, the change that runs is staged with all old values, and this is told its steps and their table."""
+        """If this is set, the running write is staged with all old values, and this receives its steps and table."""
 
     def check(self, checks: Iterable[Check]) -> None:
-        """A statement has run: check what cannot wait. Raises errors.Error."""
+        """Run a finished statement's immediate checks, and queue its deferred ones. Raises errors.Error."""
         for check in checks:
             if not self._state.defers(check):
                 check.run()
@@ -88,13 +89,13 @@ class KeyChecking:
             self._state = CheckingState(waiting, self._state.modes)
 
     def defers(self, check: Check) -> bool:
-        """Whether a check would wait."""
+        """Return whether a check would be deferred."""
         return self._state.defers(check)
 
     def set_modes(self, names: Iterable[str], *, deferred: bool) -> None:
-        """SET CONSTRAINTS: check what need not wait any longer. Raises errors.Error.
+        """Apply SET CONSTRAINTS, and run the checks that are no longer deferred. Raises errors.Error.
 
-        names: folded; none for all.
+        `names` are folded. If there are none, the mode applies to all constraints.
         """
         modes = {**self._state.modes, **dict.fromkeys(names, deferred)} if names else {"": deferred}
         told = CheckingState(self._state.waiting, modes)
@@ -104,7 +105,7 @@ class KeyChecking:
         )
 
     def finish(self) -> None:
-        """The transaction is about to commit: check what has waited. Raises errors.Error."""
+        """Run the deferred checks before the transaction commits. Raises errors.Error."""
         if self._state.waiting:
             self._run(list(self._state.waiting.values()))
             self._state = CheckingState(modes=self._state.modes)
@@ -116,7 +117,7 @@ class KeyChecking:
             check.run()
 
     def before_definition(self, is_affected: Callable[[str], bool]) -> None:
-        """Check what cannot wait beyond a definition, which may affect tables of some names. Raises errors.Error."""
+        """Run the deferred checks on the tables that upcoming DDL may affect. Raises errors.Error."""
         waiting: dict[Hashable, Check] = {}
         for about, check in self._state.waiting.items():
             if (later := check.outlasting(is_affected)) is None:
@@ -126,13 +127,13 @@ class KeyChecking:
         self._state = CheckingState(waiting, self._state.modes)
 
     def state(self) -> CheckingState:
-        """What `restore` takes, for a savepoint."""
+        """Return the current state, for a savepoint to `restore` later."""
         return self._state
 
     def restore(self, state: CheckingState) -> None:
-        """The transaction has gone back to a savepoint."""
+        """Restore the state of a savepoint."""
         self._state = state
 
     def clear(self) -> None:
-        """The transaction is over."""
+        """Reset the state at the end of the transaction."""
         self._state = _AT_FIRST

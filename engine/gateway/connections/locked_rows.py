@@ -1,4 +1,4 @@
-"""The rows of a table that a statement locks before it writes."""
+"""This module describes the rows of a table that a statement locks before it writes."""
 
 from __future__ import annotations
 
@@ -9,18 +9,20 @@ from ...catalog.model import Table
 from ...lazy import dataclass
 
 Key = tuple[Any, ...]
-"""The canonical forms of a shard key's values, in the order of its columns; None is NULL."""
+"""A key has the canonical values of a shard key, in column order. None is NULL."""
 
 PinnedKey = tuple[int, Key]
-"""A placement, and a key of rows that are stored there."""
+"""This pairs a placement with the key of rows that are stored there."""
 
 
 @dataclass(frozen=True, slots=True)
 class LockedRows:
-    """shards: placements of the table, ascending. keys: of the rows there; None for all rows of these shards.
+    """This is a set of rows to lock in one table.
 
-    is_narrowed: the keys were looked up, so the statement's text does not show that it writes no other rows.
-    is_batch: a load will lock its keys once it has read its rows, and has only intention locks until then.
+    `shards` lists placements in ascending order. `keys` identifies the rows, or is None for all rows of these shards.
+    `is_narrowed` means that the keys were looked up, so the statement's text does not prove that it writes no other
+    rows. `is_batch` means that a load locks its keys once it has read its rows, and has only intention locks until
+    then.
     """
 
     table: Table
@@ -31,11 +33,11 @@ class LockedRows:
 
     @property
     def places(self) -> Sequence[tuple[int, Key | None]]:
-        """Each placement with a key, or with None for all its rows."""
+        """Return the (placement, key) pairs to lock. A key of None means all rows of the placement."""
         return [(number, None) for number in self.shards] if self.keys is None else self.keys
 
 
 def lock_order(pinned: PinnedKey) -> tuple[Any, ...]:
-    """What keys are sorted by, so that all changes lock them in one order: NULL compares with nothing."""
+    """Return a NULL-safe sort key, so that all writes lock their keys in the same order."""
     shard, key = pinned
     return (shard, *((value is None, 0 if value is None else value) for value in key))

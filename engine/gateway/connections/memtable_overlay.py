@@ -24,7 +24,7 @@ from .reach import reached
 
 
 class MemtableOverlay:
-    """The overlay of one snapshot. numbers: its shards. unflushed: the writes that it lacks, by shard."""
+    """This is the overlay of one snapshot of the shards `numbers`. `unflushed` has its missing writes by shard."""
 
     def __init__(
         self,
@@ -70,7 +70,7 @@ def _rows_on(connection: duck.Connection, table: Table, shard: int, writes: Writ
 
 
 def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str], writes: RowWrites) -> str:
-    """Return a query for the rows of another after the updates and deletes. names: its quoted columns."""
+    """Return a query for the rows of `stored` after the updates and deletes. `names` are its quoted columns."""
     if not (changes := writes.changes()):
         return stored
     updated = list({field for values in changes.values() for field in values})

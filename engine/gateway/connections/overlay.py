@@ -1,14 +1,15 @@
-"""The rows that a transaction has itself written and not committed, put over what the gateway sees.
+"""This module overlays a transaction's uncommitted writes on what the gateway connection sees.
 
-The gateway's connection sees committed rows only; the rows of a shard as the transaction has left them are seen by the
-one connection that wrote them, its writer. So each fragment's rows on such a shard are fetched from the writer into a
-temporary table at the gateway, and the other shards are read where they are attached. A text that runs over the
-gateway's views needs the tables themselves: a temporary view takes the place of what the view of a table reads.
-Promises: nothing is copied that the fragment does not give, and no table that was not changed. What was made is gone
-after `close`. No statement that a writer might refuse runs there: its transaction would be lost.
-Leaves to others: when the snapshots were taken, who may read (`transactions`), how rows are copied (`carrying.py`).
+The gateway connection sees only committed rows. A shard's uncommitted rows are visible only to its writer, the
+connection that wrote them. A fragment's rows on such a shard are therefore copied from the writer into a temporary
+table at the gateway, while the other shards are read in place. SQL that runs over the gateway's views needs whole
+tables, so a temporary view shadows the row view of each written table.
 
-How to call it, with a connection to the gateway that has no open result, inside whatever transaction it is in:
+Where possible, only a fragment's output is copied, and an unwritten table never is. `close` drops all temporary
+objects. No statement that might fail to bind runs on a writer, since that would abort its transaction. `transactions`
+manages snapshots and access, and `carrying.py` copies the rows.
+
+The gateway connection may be in any transaction, but must have no open result:
 
     overlay = Overlay(gateway, connection, writers, changed, has_own_names=…, is_collated=…)
     try:
@@ -44,18 +45,19 @@ if TYPE_CHECKING:
     from ..gateway import Gateway
 
 ROW = "duckraft row"
-"""The column of a copied table with DuckDB's number of the row on its shard: `rowid`, valid for the writer."""
+"""This column of a copied table has the row's `rowid` on its shard, which is valid for the writer."""
 
 _numbers = itertools.count(1)
 
 
 class Overlay:
-    """For one statement of one session. Used by the thread of the session.
+    """An `Overlay` serves one statement of one session. Only the session's thread uses it.
 
-    connection: the session's to the gateway. written: the connection of each writer, by number of the database's shard;
-    −1 is the reference shard. changed: whether the transaction may have changed a table's rows on a shard of the
-    database; None if that is not known. has_own_names: whether the session may have temporary views or macros, which
-    may read any table. is_collated: whether a column of a table may have a collation.
+    - `connection` is the session's gateway connection.
+    - `written` has the connection of each writer by database shard, where −1 is the reference shard.
+    - `changed` returns whether the transaction may have written a table on a database shard. It is None if unknown.
+    - `has_own_names` means that the session may have temporary views or macros, which could read any table.
+    - `is_collated` returns whether a column of a table may have a collation.
     """
 
     def __init__(
@@ -80,14 +82,14 @@ class Overlay:
         self._parameters: Parameters = None
 
     def is_changed(self, table: Table, shard: int) -> bool:
-        """Whether a shard of a table may have rows that only its writer sees. shard: of the table."""
+        """Return whether the table's shard with this index may have writes that only its writer sees."""
         number = table.placements[shard]
         return number in self._written and (self._changed is None or self._changed(table, number))
 
     def bind(self, plan: Plan, text: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """What runs on the gateway's connection for a plan that is not for one shard, and its parameters.
+        """Return the SQL and parameters that run a plan on the gateway connection. Raises errors.Error.
 
-        text: the user's. Raises errors.Error.
+        The plan must not be routed to a single shard. `text` is the user's SQL.
         """
         fragments = plan.fragments()
         if not fragments:
@@ -101,14 +103,14 @@ class Overlay:
         return sql, parameters_in(sql, parameters)
 
     def over_views(self, text: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """As `bind`, for a text that runs as it stands."""
+        """Prepare the overlay like `bind`, for SQL that runs unchanged."""
         self.show_reached(text)
         return text, parameters
 
     def show_reached(self, text: str) -> None:
-        """Let a text that runs on the gateway's connection see its tables as the transaction has left them.
+        """Make the transaction's writes visible to the SQL `text` on the gateway connection. Raises errors.Error.
 
-        So do views and macros over them, whatever they are called by. Raises errors.Error.
+        This covers tables that it reads under any name, also through views and macros.
         """
         catalog = self._gateway.catalog
         tables = catalog.ready_tables()
@@ -124,17 +126,17 @@ class Overlay:
             duck.execute(self._connection, f"CREATE TEMP VIEW {view} AS {' UNION ALL '.join(parts)}")
 
     def relation(self, table: Table, shard: int) -> str:
-        """The name under which the gateway's connection reads a shard of a table as the transaction has left it."""
+        """Return the relation through which the gateway reads a table's shard, including the transaction's writes."""
         return self._copied(table, shard) if self.is_changed(table, shard) else shard_table(table, shard)
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
-        """As `relation`, and the name of its column with the number by which the writer knows a row."""
+        """Return a relation like `relation`, and the name of its column with the writer's rowids."""
         if self.is_changed(table, shard):
             return self._copied(table, shard, numbered=True), quote_identifier(ROW)
         return shard_table(table, shard), "rowid"
 
     def close(self) -> None:
-        """Drop what was made, unless its transaction or its connection has taken it along. Closing twice is fine."""
+        """Drop the temporary objects, unless they ended with their transaction or connection. This is idempotent."""
         made, self._made = self._made, []
         self._copies.clear()
         self._shown.clear()
@@ -142,20 +144,20 @@ class Overlay:
             _drop(self._connection, what)
 
     def _new_table(self) -> str:
-        """A name for a temporary table, in full, that is dropped from the gateway's connection in the end."""
+        """Return a new qualified name for a temporary table, which `close` will drop."""
         table = f"temp.duckraft_own_{next(_numbers)}"
         self._made.append(f"TABLE IF EXISTS {table}")
         return table
 
     def _copied(self, table: Table, shard: int, *, numbered: bool = False) -> str:
-        """A table of the gateway's connection with the rows of a shard as its writer sees them."""
+        """Copy a shard's rows, as its writer sees them, to a temporary table at the gateway, and return its name."""
         key = (table.key, shard, numbered)
         if key not in self._copies:
             number = f", rowid AS {quote_identifier(ROW)}" if numbered else ""
             query = f"SELECT {_columns_of(table)}{number} FROM {shard_table(table, shard)}"
             copy = self._new_table()
             columns = make_like(self._connection, copy, query)
-            if has_states(columns):  # They travel as their values, which the INSERT casts back.
+            if has_states(columns):  # Aggregate states travel as plain values, which the INSERT casts back.
                 columns = list(as_values(self._connection, copy, columns))
                 query = f"SELECT {cast_list(columns)} FROM ({query})"
             if not can_be_carried(columns, {}):
@@ -165,7 +167,7 @@ class Overlay:
         return self._copies[key]
 
     def _union(self, fragment: Fragment) -> str:
-        """The rows of a fragment on all its shards."""
+        """Return a query for the rows of a fragment on all its shards."""
         own = [shard for shard in fragment.shards if self._is_own(fragment, shard)]
         others = [shard for shard in fragment.shards if shard not in own]
         if not own and not self._changed_references(fragment):
@@ -174,7 +176,7 @@ class Overlay:
         return " UNION ALL ".join([*parts, *self._fetched(fragment, own)] if own else parts)
 
     def _is_own(self, fragment: Fragment, shard: int) -> bool:
-        """Whether the fragment's rows on a shard depend on what only the shard's writer sees."""
+        """Return whether a fragment's rows on a shard depend on writes that only the shard's writer sees."""
         place = fragment.place(shard)
         return any(
             self.is_changed(table, 0 if table.is_reference else shard)
@@ -183,20 +185,20 @@ class Overlay:
         )
 
     def _changed_references(self, fragment: Fragment) -> list[Table]:
-        """The reference tables that a fragment reads beside sharded ones, and of which only a writer sees all rows."""
+        """Return the reference tables with uncommitted writes that a fragment reads along with sharded tables."""
         if fragment.place(fragment.shards[0]) == REFERENCE_SHARD:
             return []
         return [table for table in _tables_in(fragment) if table.is_reference and self.is_changed(table, 0)]
 
     def _here(self, fragment: Fragment, shard: int) -> str:
-        """The fragment's text for a shard, to run on the gateway's connection."""
+        """Return a fragment's SQL for one shard, to run on the gateway connection."""
         return fragment.sql(lambda table: self.relation(table, 0 if table.is_reference else shard))
 
     def _fetched(self, fragment: Fragment, own: Sequence[int]) -> list[str]:
-        """Queries on the gateway's connection for a fragment's rows on shards that the transaction has changed."""
+        """Return gateway queries for a fragment's rows on the shards that the transaction has written."""
         states = dict(fragment.states)
         rows = self._new_table()
-        # Bound at the gateway first: what is wrong with the text must not end a writer's transaction.
+        # Bind at the gateway first, so that invalid SQL cannot abort a writer's transaction.
         columns = make_like(self._connection, rows, attached_text(fragment, own[0]), self._parameters)
         is_collated = fragment.collates() or any(self._is_collated(table) for table in _tables_in(fragment))
         if not can_be_carried(columns, states) or (states and is_collated):
@@ -213,9 +215,9 @@ class Overlay:
         return [f"SELECT * FROM {rows}"]
 
     def _lend(self, fragment: Fragment, writer: duck.Connection, lent: ExitStack) -> dict[str, str] | None:
-        """Copy the changed reference tables of a fragment to a writer, and return their names there.
+        """Copy a fragment's written reference tables to a writer, and return the names of the copies.
 
-        lent: gets what drops them again. The result is None if they cannot be copied.
+        Closing `lent` drops the copies. Return None if the tables cannot be copied.
         """
         names: dict[str, str] = {}
         for name, table in {shard_table(one, 0): one for one in self._changed_references(fragment)}.items():
@@ -230,16 +232,13 @@ class Overlay:
 
 
 def _drop(connection: duck.Connection, what: str) -> None:
-    """Drop what was made on a connection, unless its transaction has taken it along, or the connection is closed."""
+    """Drop a temporary object, unless it ended with its transaction or the connection is closed."""
     with suppress(Error):
         duck.clean_up(connection, f"DROP {what}")
 
 
 def _there(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
-    """The fragment's text for a shard, to run on the shard's writer.
-
-    lent: the names there of reference tables, by the names that these have elsewhere.
-    """
+    """Return a fragment's SQL for one shard, to run on its writer. `lent` maps reference tables to their copies."""
 
     def name_of(table: Table) -> str:
         name = shard_table(table, shard)

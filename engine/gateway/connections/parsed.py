@@ -1,10 +1,11 @@
-"""Statements of a session that DuckDB has parsed before.
+"""This module caches the statements of a session that DuckDB has already parsed.
 
-A text with parameters comes again as it is, and so does the SQL of a plan. Parsing costs DuckDB a quarter of the time
-that selecting one row takes, and some milliseconds for a query of many branches.
-Promises: bounded; a statement from here runs as its text would: what is kept is only what the parser made of it, names
-are looked up each time. A setting that the parser heeds, such as `integer_division`, makes everything kept stale.
-Leaves to others: which statements are worth keeping (`executor/queries/queries.py`).
+Parameterized statements and the SQL of plans recur verbatim. Parsing takes DuckDB a quarter of the time of a single-row
+select, and several milliseconds for a query with many branches.
+
+The cache is bounded. A cached statement behaves like its text, since only the syntax tree is stored and names are bound
+on each run. Changing a setting clears the cache, because some, such as `integer_division`, affect the parser.
+`executor/queries/queries.py` decides which statements to cache.
 """
 
 from __future__ import annotations
@@ -15,11 +16,11 @@ from ...storage import duck
 from ..gateway import Gateway
 
 CAPACITY = 262_144
-"""Characters of all texts together: what the parser makes of a text is many times as large."""
+"""This limits the total characters of all cached texts. Their syntax trees are many times larger."""
 
 
 class ParsedTexts:
-    """Parsed statements by text, the least recently used leaving first. Used by the thread of its session."""
+    """This is an LRU cache of parsed statements by text. Only its session's thread uses it."""
 
     def __init__(self, gateway: Gateway, capacity: int = CAPACITY) -> None:
         self._gateway = gateway
@@ -32,7 +33,7 @@ class ParsedTexts:
         return len(self._statements)
 
     def statement(self, connection: duck.Connection, text: str) -> duck.Statement | None:
-        """What DuckDB's parser makes of a text; None if that is more than one statement. Raises errors.Error."""
+        """Return the parsed statement, or None if the text has more than one. Raises errors.Error."""
         version = self._gateway.settings_version
         if version != self._version:
             self._statements.clear()

@@ -1,8 +1,8 @@
-"""PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED: the commits that bring a prepared transaction and end it.
+"""This module runs the internal commits behind PREPARE TRANSACTION, COMMIT PREPARED and ROLLBACK PREPARED.
 
-Promises: `prepare` leaves the session in no transaction, whatever happens. `end` does all that the transaction did, or
-raises and leaves it prepared.
-Leaves to others: what is kept of it (`transactions/prepared.py`), who may end it (`commands/transactions.py`).
+`prepare` always leaves the session without a transaction. `end` either completes the whole transaction, or raises and
+leaves it prepared. `transactions/prepared.py` keeps the prepared state, and `commands/transactions.py` decides who may
+end a transaction.
 """
 
 from __future__ import annotations
@@ -30,13 +30,16 @@ if TYPE_CHECKING:
 
 
 class Preparing:
-    """What one session does with prepared transactions. Used by its thread."""
+    """This class prepares transactions and ends prepared ones for one session. Only the session's thread uses it."""
 
     def __init__(self, transactions: SessionTransactions) -> None:
         self._transactions = transactions
 
     def prepare(self, name: str, owner: Owner) -> Task[bool]:
-        """Prepare the open transaction; False if it had failed. It is rolled back then, and also by errors.Error."""
+        """Prepare the open transaction, or roll it back and return False if it had failed.
+
+        Raises errors.Error, which also rolls it back.
+        """
         own = self._transactions
         if not own.is_in_memory or not own.open().keeps_definitions:
             yield BLOCKING
@@ -75,7 +78,7 @@ class Preparing:
         own.shared.staged.add(transaction.id, writer.number, connection, is_large=writer.is_large)
 
     def _keep(self, prepared: Prepared, owner: Owner) -> Task[None]:
-        """Commit what is kept of a transaction, which is in no session any more. Raises errors.Error."""
+        """Durably store the prepared state of a transaction that has left its session. Raises errors.Error."""
         own, transaction = self._transactions, prepared.transaction
         registry = own.shared.prepared
         writers = list(transaction.writers.values())
@@ -106,7 +109,7 @@ class Preparing:
                     else:
                         head = stored.with_operations(head, changed)
                 keeping.write_sets[head.home] = stored.head_rows(head)
-                # After it has writes: from then on, a failover aborts `keeping` itself.
+                # Check only once `keeping` has writes: from then on, a failover aborts `keeping` itself.
                 if prepared.is_lost:
                     raise SerializationError("transaction aborted: another node has become the primary")
                 yield from own.commit_implicit(keeping)
@@ -115,16 +118,17 @@ class Preparing:
         except BaseException as error:
             own.shared.staged.discard(transaction.id)
             if own.shared.cluster_log is None and not _is_undone(error, keeping):
-                # It keeps its locks until the next opening of the database tells.
+                # The transaction keeps its locks until recovery at the next open determines the outcome.
                 transaction.state = State.IN_DOUBT
                 raise
             _forget_operations(writers)
-            registry.give_up(prepared)  # The next primary, which may be this node, loads it if it is there.
+            # If it was stored after all, the next primary, which may be this node, loads it.
+            registry.give_up(prepared)
             own.shared.count("rolled back")
             raise
         _forget_operations(writers)
         transaction.writers = {}
-        # For its session: settings that were made in it stay, whatever becomes of it.
+        # For the session this counts as a commit: settings made in the transaction persist, whatever its outcome.
         transaction.committed = True
         registry.keep(prepared, head)
 
@@ -136,13 +140,13 @@ class Preparing:
             try:
                 yield from self._end(prepared, head, commits=commits)
             except Error as error:
-                # In a cluster the replay commits it if it is committed after all.
+                # In a cluster, replay applies the outcome if it was committed after all.
                 prepared.is_lost = own.shared.cluster_log is not None and not error.outcome_known
                 raise
         catalog = own.shared.catalog()
         if own.shared.definitions is not None and catalog is not None and catalog.uncommitted is not None:
             yield BLOCKING
-            with suppress(Error):  # The next change tries again.
+            with suppress(Error):  # The next DDL retries this.
                 own.shared.definitions.settle()
         if not commits:
             own.shared.count("rolled back")
@@ -213,13 +217,13 @@ class Preparing:
 
 
 def _is_undone(error: BaseException, keeping: Transaction | None) -> bool:
-    """Whether it is certain that a commit has not happened, and never will."""
+    """Return whether it is certain that a commit has not happened, and never will."""
     if isinstance(error, Error) and not error.is_undone:
         return False
     return keeping is None or keeping.state is State.ENDED
 
 
 def _forget_operations(writers: Iterable[ShardWriter]) -> None:
-    """The logs need not keep what a transaction has written into them before its end."""
+    """Let the WAL discard the records that the transaction has logged ahead of its commit."""
     for writer in writers:
         writer.store.abort(writer.transaction)

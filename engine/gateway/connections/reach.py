@@ -1,7 +1,7 @@
-"""Which tables a text may read at the gateway, whatever it calls them by.
+"""This module finds the tables that SQL may read at the gateway, directly or through views and macros.
 
-Promises: none too few. A text says the name of what it reads, or that of a view or macro whose text does; what makes
-names while it runs is taken to read everything.
+It never misses a table: the SQL must contain its name, or that of a view or macro that does. SQL that constructs names
+at run time is assumed to read everything.
 """
 
 from __future__ import annotations
@@ -13,19 +13,19 @@ from ...catalog.model import Catalog, Table
 
 _READING = ("VIEW", "MACRO", "MACRO TABLE")
 _MAKES_NAMES = re.compile(r"\bquery|serialized_sql")
-"""`query`, `query_table` and `json_execute_serialized_sql` take texts that may be put together of pieces."""
+"""`query`, `query_table` and `json_execute_serialized_sql` take strings that may be built at run time."""
 _PLAIN = re.compile(r"[^\"'\\]*")
-"""A name that is written in one way only, but for its case, inside quotes and strings too."""
+"""Such a name has only one spelling apart from its case, even inside quotes and strings."""
 
 
 def reached(text: str, catalog: Catalog, tables: Iterable[Table]) -> list[Table]:
-    """Those of the tables that a text may read, itself or by way of the catalog's views and macros."""
+    """Return those of `tables` that the SQL may read, directly or through the catalog's views and macros."""
     says = sayer(text, catalog)
     return [table for table in tables if says(table.name)]
 
 
 def sayer(text: str, catalog: Catalog) -> Callable[[str], bool]:
-    """What tells whether a text may use a name, itself or by way of the catalog's views and macros."""
+    """Return a predicate for whether the SQL may use a name, directly or through the catalog's views and macros."""
     said = text.lower()
     waiting = [definition for definition in catalog.definitions if definition.kind in _READING]
     while found := [definition for definition in waiting if _says(said, definition.name)]:
@@ -36,9 +36,9 @@ def sayer(text: str, catalog: Catalog) -> Callable[[str], bool]:
 
 
 def _says(said: str, name: str) -> bool:
-    """Whether a text in lower case may have a name in it."""
+    """Return whether lowercase SQL may contain a name."""
     if not _PLAIN.fullmatch(name):
         return True
     name = name.lower()
-    # Looked for as it stands first: a catalog may have ten thousand names, and each pattern must be compiled.
+    # Try a substring search first: a catalog may have ten thousand names, and each pattern must be compiled.
     return name in said and re.search(rf"(?<!\w){re.escape(name)}(?!\w)", said) is not None

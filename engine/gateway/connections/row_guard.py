@@ -23,17 +23,17 @@ _Checks = Mapping[str, tuple[Check, ...]]
 
 @dataclass(frozen=True, slots=True)
 class RowGuard:
-    """Its conditions refer to the table by its bare name."""
+    """The conditions of a guard refer to its table by the unqualified name."""
 
     filters: Mapping[str, str]
-    """By verb, they select the rows that the write sees. One is empty if the statement's own WHERE does that."""
+    """These select the rows that a write sees, by verb. A filter is empty if the statement's WHERE includes it."""
     old_rows: _Checks
-    """By action, they apply to the rows that a MERGE or an upsert has matched."""
+    """These checks apply to the rows that a MERGE or an upsert has matched, by action."""
     new_rows: _Checks
 
     @property
     def text(self) -> str:
-        """It mentions all tables that the conditions read."""
+        """Return all conditions as one text, for finding the tables that they read."""
         checks = (one.sql for some in (*self.old_rows.values(), *self.new_rows.values()) for one in some)
         return " ".join((*self.filters.values(), *checks))
 

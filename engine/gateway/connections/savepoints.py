@@ -1,8 +1,7 @@
-"""Savepoints of one transaction: how far each shard's writer had come at each of them.
+"""This module records the savepoints of a transaction, with the position of each shard's writer.
 
-DuckDB has no savepoints. Going back to one means that each writer forgets what it has recorded since, begins anew and
-makes the rest again. Locks that were taken since are kept.
-Leaves to others: doing that (`transactions.py`).
+DuckDB has no savepoints. To roll back to one, each writer discards its later operations, restarts its DuckDB
+transaction, and replays the rest (`transactions.py`). Locks taken since the savepoint are retained.
 """
 
 from __future__ import annotations
@@ -17,9 +16,11 @@ from .key_checking import CheckingState
 
 @dataclass(frozen=True, slots=True)
 class Savepoint:
-    """marks: by shard, how many operations its writer had recorded. level: how many the transaction had begun by then
-    (`defining.py`), beside: the mark of `Beside`.
-    checks: the state of those that wait for COMMIT."""
+    """A `Savepoint` captures the state of a transaction.
+
+    `marks` has the operation count of each shard's writer, and `level` the number of DDL levels (`defining.py`).
+    `beside` is the position in `Beside`, and `checks` is the state of the deferred checks.
+    """
 
     name: str
     marks: Mapping[int, int]
@@ -29,44 +30,43 @@ class Savepoint:
 
 
 class Savepoints:
-    """In the order in which they were made. Names may come again: the last one of a name is meant."""
+    """This is a transaction's stack of savepoints. A repeated name refers to its latest savepoint."""
 
     def __init__(self) -> None:
         self._made: list[Savepoint] = []
 
     def __bool__(self) -> bool:
-        """Whether there are any."""
         return bool(self._made)
 
     @property
     def names(self) -> tuple[str, ...]:
-        """Theirs, in order."""
+        """Return the names of the savepoints, oldest first."""
         return tuple(one.name for one in self._made)
 
     def has_at(self, level: int) -> bool:
-        """Whether one was made at this level."""
+        """Return whether any savepoint was created at this DDL level."""
         return any(one.level == level for one in self._made)
 
     def add(self, savepoint: Savepoint) -> None:
-        """A new one."""
+        """Push a new savepoint."""
         self._made.append(savepoint)
 
     def release(self, name: str) -> None:
-        """Forget it, and those after it. Raises ProgrammingError if there is none of this name."""
+        """Remove a savepoint and all later ones. Raises ProgrammingError if it does not exist."""
         del self._made[self._find(name) :]
 
     def go_back(self, name: str) -> Savepoint:
-        """Forget those after it. Raises ProgrammingError if there is none of this name."""
+        """Return a savepoint, and remove all later ones. Raises ProgrammingError if it does not exist."""
         at = self._find(name)
         del self._made[at + 1 :]
         return self._made[at]
 
     def change_checks(self, change: Callable[[CheckingState], CheckingState]) -> None:
-        """Replace the checks of each."""
+        """Apply a function to the deferred checks of every savepoint."""
         self._made = [replace(one, checks=change(one.checks)) for one in self._made]
 
     def clear(self) -> None:
-        """The transaction is over."""
+        """Remove all savepoints at the end of the transaction."""
         self._made.clear()
 
     def _find(self, name: str) -> int:

@@ -1,10 +1,10 @@
-"""The connections of one session: to the gateway, and to each shard that it addresses directly.
+"""This module manages a session's connections: one to the gateway, and one to each shard that it uses directly.
 
-A connection to a shard has that shard first in its search path, so that a user's own text runs there as it is.
-Promises: a setting that the session changes holds on all of them, also on those made later. `interrupt` may be called
-from any thread.
-Leaves to others: what to run; which settings a user may change (`executor/settings/duckdb_settings.py`); what the
-session's transaction does on these connections, and what it sees (`transactions.py`, `snapshots.py`).
+A shard connection has that shard first in its search path, so the user's SQL runs there unchanged. A session setting
+applies to all connections, including those opened later. `interrupt` may be called from any thread.
+
+`executor/settings/duckdb_settings.py` decides which settings a user may change. `transactions.py` and `snapshots.py`
+manage what the session's transaction writes and sees.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ if TYPE_CHECKING:
     from .row_guard import RowGuard
 
 PROFILING = "duckraft_profiling"
-"""The key of the setting by which a session has all its connections keep their profiles, or no longer."""
+"""This is the key of the setting that turns profiling on or off for all connections of a session."""
 
 _NOTICES_MAX = 100
-"""So many are kept of a session whose user does not ask for them."""
+"""A session retains at most this many unread notices."""
 
 
 class SessionConnections:
-    """DuckDB connections of one session, all to the same instance.
+    """These are the DuckDB connections of one session, all to the same instance.
 
-    session: its name. before_commit: as in `SessionTransactions`. settings_version: tells another number when a session
-    has changed a setting of DuckDB's.
+    `session` is its name, and `SessionTransactions` describes `before_commit`. `settings_version` returns a number that
+    changes whenever any session changes a DuckDB setting.
     """
 
     def __init__(
@@ -53,12 +53,12 @@ class SessionConnections:
         settings_version: Callable[[], int] = lambda: 0,
     ) -> None:
         self.instance = instance
-        """That of all sessions. Here it only makes connections."""
+        """All sessions share this root connection. It is used here only to open new ones."""
         self.transactions = SessionTransactions(self, transactions, session, before_commit)
         self.snapshots = self.transactions.snapshots
         self.settings_version = settings_version
         self._may_read_files: bool | None = True
-        """None if only some of them may: a failed transaction was in the way."""
+        """This is None if a failed transaction has left the connections with different file access."""
         self._gateway = self._new_gateway()
         self._profiled: duck.Connection | None = None
         self._watched: list[duck.Connection] = []
@@ -67,27 +67,27 @@ class SessionConnections:
         self._settings: dict[str, tuple[str, Parameters]] = {}
         self._deviating: tuple[int, settings.Settings] | None = None
         self.on_interrupt: set[Callable[[], None]] = set()
-        """What else must be told of an interruption of the running statement: its streams."""
+        """These callbacks pass an interrupt on to other parts of the running statement, such as its streams."""
         self.notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
-        """What the session's user is still to be told of statements that have succeeded."""
+        """These notices from successful statements have not yet been delivered to the client."""
         self.is_subscriber = False
-        """Whether the session applies a subscription, and so is the one writer of its mirrored tables."""
+        """This is true if the session applies a subscription, and so is the only writer of its mirrored tables."""
         self.refuses_repeated_keys = False
-        """Whether an INSERT … ON CONFLICT DO UPDATE must not give one key twice, as in PostgreSQL."""
+        """If this is true, INSERT … ON CONFLICT DO UPDATE rejects input that repeats a key, as in PostgreSQL."""
         self.wants_exact: WantsExact | None = None
-        """As `run_returning` takes it, for the change that runs."""
+        """The running write passes this to `run_returning`."""
         self.remote: Remote | None = None
-        """The participant for distributed tables, in a database that has replication groups."""
+        """This is the participant for distributed tables, if the database has replication groups."""
         self.row_guards: Mapping[tuple[str, str], RowGuard] = {}
-        """By table, they apply to the writes of the running statement."""
+        """These guards apply to the writes of the running statement, by table."""
         self.handed_rows: HandedRows | None = None
-        """What the running statement reads as the table HANDED_IN."""
+        """The running statement reads these rows as the table `HANDED_IN`."""
         self.prefers_reference = False
-        """Whether tables that are made without a word about sharding are reference tables."""
+        """If this is true, tables created without a sharding clause are reference tables."""
 
     @property
     def gateway(self) -> duck.Connection:
-        """The connection to the gateway. Only the thread that runs the session's statement may ask for it."""
+        """Return the gateway connection. Only the thread that runs the session's statement may access it."""
         if self.handed_rows is not None:
             self.handed_rows.register(self._gateway)
         return self._gateway
@@ -119,7 +119,7 @@ class SessionConnections:
         duck.execute(connection, f"SET search_path = '{path if self._may_read_files else closed(path)}'")
 
     def permit_files(self, *, is_permitted: bool) -> None:
-        """Whether what runs on these connections from now on may read files. Raises errors.Error."""
+        """Allow or forbid reading files on these connections from now on. Raises errors.Error."""
         if self._may_read_files is is_permitted:
             return
         self._may_read_files = is_permitted
@@ -129,11 +129,11 @@ class SessionConnections:
                 self._set_path(connection, shard.search_path(number))
         except Error as error:
             self._may_read_files = None
-            if error.sqlstate != "25P02":  # Before its end such a transaction reads nothing.
+            if error.sqlstate != "25P02":  # A failed transaction reads nothing until it ends.
                 raise
 
     def keep_profile(self, *, is_wanted: bool) -> None:
-        """Whether DuckDB keeps the profile of what the connection to the gateway has run last."""
+        """Turn silent profiling of the gateway connection on or off, unless the user has enabled profiling."""
         if self._settings.get(PROFILING, ("",))[0].startswith("SET"):
             self._profiled = None
         elif is_wanted and self._profiled is not self.gateway:
@@ -156,15 +156,15 @@ class SessionConnections:
         return connection
 
     def reader(self, number: int | None, *, may_read_files: bool | None = None) -> closing[duck.Connection]:
-        """A connection of its own for as long as the block runs.
+        """Open an extra connection to the shard `number`, or to the gateway for None, for a `with` block.
 
-        number: its shard; None for the gateway. may_read_files: None for what holds on the others.
+        If `may_read_files` is None, the session's current file access applies.
         """
         return closing(self._new(number, self._may_read_files if may_read_files is None else may_read_files))
 
     @contextmanager
     def trying(self) -> Iterator[duck.Connection]:
-        """The one to the gateway for what may fail, or another one if that would end the transaction."""
+        """Yield a gateway connection for SQL that may fail: a separate one if an error would end a held snapshot."""
         if self.snapshots.is_held:
             with self.reader(None) as beside:
                 yield beside
@@ -172,7 +172,7 @@ class SessionConnections:
             yield self.gateway
 
     def new_shard(self, number: int | None) -> duck.Connection:
-        """One more connection to a shard, or for None to the gateway; who asks for it closes it."""
+        """Open an extra connection to a shard, or to the gateway for None. The caller must close it."""
         return self._new(number, self._may_read_files)
 
     def _new(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
@@ -187,10 +187,10 @@ class SessionConnections:
         return connection
 
     def give_away(self, source: object) -> duck.Connection:
-        """Leave a connection to the result that still reads from it: whoever gets it closes it.
+        """Detach a connection from the session for a result that still reads from it. The recipient must close it.
 
-        source: where its rows wait, a connection of this session, or something that uses the one to the gateway. The
-        session has a new one in its place, with the same settings, but without what else was made on the old one.
+        `source` is a connection of this session, or a row source that uses the gateway connection. The session gets a
+        replacement with the same settings, but without any other state of the old connection.
         """
         for number, connection in self._shards.items():
             if connection is source:
@@ -204,20 +204,20 @@ class SessionConnections:
         return given
 
     def deviating(self, version: int) -> settings.Settings:
-        """The settings that go with what the session's statements do, into the log. version: the gateway's."""
+        """Return the non-default settings that are logged with writes. `version` is the gateway's settings version."""
         if self._deviating is None or self._deviating[0] != version:
             self._deviating = version, settings.deviating(self.gateway)
         return self._deviating[1]
 
     @property
     def settings(self) -> Mapping[str, tuple[str, Parameters]]:
-        """What `repeat_on_shards` was given, by its keys."""
+        """Return the statements passed to `repeat_on_shards`, by key."""
         return self._settings
 
     def repeat_on_shards(self, key: str, sql: str, parameters: Parameters = None) -> None:
-        """Run a statement that the gateway has run on each connection to a shard, now and whenever one is made.
+        """Repeat a statement that the gateway has run on every current and future shard connection.
 
-        key: what it sets; a later one with the same key takes its place.
+        `key` identifies the setting. A later statement with the same key replaces this one.
         """
         self._settings.pop(key, None)
         self._settings[key] = (sql, parameters)
@@ -225,10 +225,10 @@ class SessionConnections:
             duck.execute(connection, sql, parameters)
 
     def watch(self, connection: duck.Connection) -> None:
-        """Have one of them know from now on how far its statements are.
+        """Enable progress tracking on one of the session's connections.
 
-        That takes 0.2 ms, once: those that only look up rows by their keys go without. So does a session that has set
-        itself what this takes.
+        This takes 0.2 ms once, so connections that only look up rows by key skip it. So does a session that has
+        configured the progress bar itself.
         """
         if any(one is connection for one in self._watched) or any(
             "progress_bar" in sql.lower() for sql, _ in self._settings.values()
@@ -242,7 +242,7 @@ class SessionConnections:
 
     @contextmanager
     def reporting_progress(self) -> Iterator[Callable[[float], None]]:
-        """Yield a function by which a statement that runs on other connections tells its progress, from 0 to 1."""
+        """Yield a function by which a statement that runs on other connections reports its progress, from 0 to 1."""
 
         def report(done: float) -> None:
             self._reported_percent = 100 * done
@@ -253,19 +253,19 @@ class SessionConnections:
             self._reported_percent = None
 
     def percent_done(self) -> float | None:
-        """How much of what runs on them is done; None if DuckDB does not know. Any thread may ask."""
+        """Return the running statement's progress in percent, or None if unknown. Any thread may call this."""
         known = [percent for one in self._watched if (percent := duck.percent_done(one)) is not None]
         return max(known, default=self._reported_percent)
 
     def interrupt(self) -> None:
-        """Stop what any of the connections is doing."""
+        """Interrupt all connections of the session."""
         for connection in (self._gateway, *list(self._shards.values())):
             duck.interrupt(connection)
         for tell in list(self.on_interrupt):
             tell()
 
     def close(self) -> None:
-        """Close them all, but for those that were given away. An open transaction is rolled back."""
+        """Roll back any open transaction, and close all connections that the session still owns."""
         with suppress(Error):
             self.transactions.roll_back()
         for connection in (self._gateway, *self._shards.values()):

@@ -1,15 +1,16 @@
-"""As of which moment the connections of a session see the shards.
+"""This module manages the snapshots through which a session's connections see the shards.
 
-DuckDB's transactions see what was committed when they first looked, each shard's file by itself. So that a commit over
-several shards is seen on all of them or on none, connections look at them together, inside the gate of the commits.
-- READ COMMITTED: each statement sees what was committed when it began; a writer on a shard that others have changed
-  since begins anew and makes its changes again, when a statement next looks at that shard. Between `hold_now` and
-  `let_go` all queries see the same.
+A DuckDB transaction takes its snapshot of each shard file separately, on first access. To see a multi-shard commit on
+all shards or on none, connections take all their snapshots together, inside the commit gate.
+
+- READ COMMITTED: each statement sees what was committed when it began. If another transaction has written a shard
+  since, its writer restarts and replays its writes when a statement next reads that shard. Between `hold_now` and
+  `let_go`, all queries share one snapshot.
 - REPEATABLE READ: all connections take their snapshots together, at the first statement.
-- SERIALIZABLE: as READ COMMITTED, with locks on what is read.
-Queries read on the connection to the gateway; of shards that the transaction has written they must read on its writers.
-Promises: a snapshot that nobody reads from any more is ended, also when something raises.
-Leaves to others: what the transaction writes, and when it ends (`transactions.py`).
+- SERIALIZABLE: this works like READ COMMITTED, with locks on what is read.
+
+Queries run on the gateway connection, but must read the shards that the transaction has written through its writers. A
+snapshot ends once it has no reader, also after an exception. `transactions.py` manages writes and ends transactions.
 """
 
 from __future__ import annotations
@@ -36,9 +37,9 @@ if TYPE_CHECKING:
 
 
 class SessionSnapshots:
-    """Those of one session. Used by the thread of the session.
+    """This class manages the snapshots of one session. Only the session's thread uses it.
 
-    current: gives the transaction that is open, that of the running statement included.
+    `current` returns the open transaction, which may be the implicit one of the running statement.
     """
 
     def __init__(
@@ -51,29 +52,29 @@ class SessionSnapshots:
         self._shared = shared
         self._current = current
         self._reading: duck.Connection | None = None
-        """The connection whose snapshot lasts until `end_reading`."""
+        """The snapshot of this connection lasts until `end_reading`."""
         self._held: list[duck.Connection] = []
-        """Those whose snapshots last until the transaction ends, or until `let_go`."""
+        """The snapshots of these connections last until the transaction ends, or until `let_go`."""
         self._behind: list[ShardWriter] = []
-        """Writers that `hold_now` has begun anew, and that lack their changes until `catch_up`."""
+        """`hold_now` has restarted these writers, which lack their writes until `catch_up`."""
         self.along: duck.Connection | None = None
-        """One that `begin_snapshot` was given, and that is to see the same whenever a snapshot is held."""
+        """This connection from `begin_snapshot` joins every snapshot that the session holds."""
         self.layout = 0
-        """The number of the layout in force when the snapshots were taken that are held."""
+        """This layout number was current when the held snapshots were taken."""
         self._commits_seen = -1
         self.overlay: MemtableOverlay | None = None
-        """The committed writes that the snapshot lacks, if any. Its queries must show them, and read only views."""
+        """This has any committed writes that the snapshot lacks. Queries must apply it, and read only views."""
 
     @property
     def _explicit(self) -> Transaction | None:
-        """The transaction that BEGIN began, if one is open."""
+        """Return the open transaction if it was started by BEGIN."""
         current = self._current()
         return None if current is None or current.implicit else current
 
     def start_statement(self, touched: Collection[int] | None = None) -> None:
-        """A statement of the open transaction begins to look at data. Raises errors.Error.
+        """Take or refresh the snapshots before a statement of the open transaction reads data. Raises errors.Error.
 
-        touched: the shards whose rows it reads or writes; None for any.
+        `touched` has the shards that the statement reads or writes, or is None for all.
         """
         transaction = self._explicit
         if transaction is None:
@@ -97,9 +98,10 @@ class SessionSnapshots:
         self._held, self._reading = [self._connections.gateway], None
 
     def hold_now(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
-        """Have the queries that follow see what is committed now, and the transaction's own. Raises errors.Error.
+        """Hold a new snapshot, including the transaction's writes, for the following queries. Raises errors.Error.
 
-        Commits may be held meanwhile, so what takes long is left to `catch_up`. is_gateway_only: as `hold_for_gateway`.
+        Commits may be paused meanwhile, so slow work is left to `catch_up`. `is_gateway_only` has the effect of
+        `hold_for_gateway`.
         """
         self._end_held("COMMIT")
         transaction.redefined = None
@@ -109,8 +111,10 @@ class SessionSnapshots:
         self._hold(transaction, is_gateway_only=is_gateway_only)
 
     def take_anew(self, transaction: Transaction) -> None:
-        """Give a REPEATABLE READ transaction newer snapshots, after its own DDL or a ROLLBACK TO has ended the old
-        ones. What others have changed meanwhile is `unseen` from now on. Raises errors.Error."""
+        """Renew the snapshots of a REPEATABLE READ transaction after its own DDL or a ROLLBACK TO has ended them.
+
+        Tables that other transactions have written meanwhile are added to `unseen`. Raises errors.Error.
+        """
         shared, before = self._shared, transaction.snapshot
         if before is None:
             return
@@ -119,17 +123,18 @@ class SessionSnapshots:
         try:
             self._hold(transaction)
             if transaction.read_only and shared.cluster_log is not None and transaction.snapshot != before:
-                # A replica does not note which tables it changes.
+                # A replica does not record which tables its replay writes.
                 raise SerializationError(
                     "could not roll back to savepoint because of concurrent commits",
                     hint="Retry the transaction.",
                 )
-            # These first: who has just committed is among them until its changes are noted.
+            # Read these first: a transaction that has just committed is listed here until its writes are recorded.
             others = [one for one in list(shared.active.values()) if one.state is State.COMMITTING]
             changed = [whole for one in others for whole, _ in list(one.locked)]
             if transaction.snapshot != before:
                 tables = tables_of([*changed, *shared.snapshots.changed_since(before)])
-                # Its own DDL has committed the rows of these, and has noted the earlier writes of others.
+                # Skip exclusively locked tables: its own DDL committed their rows, and recorded earlier concurrent
+                # writes.
                 transaction.unseen |= {
                     key
                     for key in tables
@@ -140,7 +145,7 @@ class SessionSnapshots:
         self.catch_up()
 
     def follow_ddl(self, transaction: Transaction) -> None:
-        """Have the writers begin again that are older than DDL, and so may lack a table. Raises errors.Error."""
+        """Restart the writers whose snapshots predate DDL, and so may lack a table. Raises errors.Error."""
         count = self._shared.schema_changes
         stale = [one.number for one in transaction.writers.values() if one.base and one.base[2] != count]
         if stale and transaction.snapshot is None:
@@ -149,15 +154,15 @@ class SessionSnapshots:
                 self.refresh(transaction, None, stale)
 
     def catch_up(self) -> None:
-        """Have writers make their changes again that `hold_now` has begun anew. Raises errors.Error."""
+        """Replay the writes of the writers that `hold_now` has restarted. Raises errors.Error."""
         if self._behind:
             behind, self._behind = self._behind, []
             self._rebuild(behind)
 
     def let_go(self, *, keeps_changes: bool = True) -> None:
-        """Have statements see anew again, if the transaction's level has them do so. Raises errors.Error.
+        """Release a held snapshot if the isolation level is READ COMMITTED or weaker. Raises errors.Error.
 
-        keeps_changes: False if the writers are about to begin anew anyway.
+        `keeps_changes=False` skips `catch_up`, for writers that are about to restart anyway.
         """
         transaction = self._explicit
         if self._held and transaction is not None and transaction.isolation.sees_anew:
@@ -169,29 +174,29 @@ class SessionSnapshots:
 
     @property
     def is_held(self) -> bool:
-        """Whether the connection to the gateway stays in one DuckDB transaction from one statement to the next."""
+        """Return whether the gateway connection stays in one DuckDB transaction across statements."""
         return bool(self._held)
 
     @property
     def is_idle(self) -> bool:
-        """Whether no connection of the session has a snapshot."""
+        """Return whether no connection of the session has a snapshot."""
         return not self._held and self._reading is None
 
     @property
     def is_open(self) -> bool:
-        """Whether the connection to the gateway is in a DuckDB transaction: no other one sees what is made on it."""
+        """Return whether the gateway connection is in a DuckDB transaction, which hides the objects that it creates."""
         return self.is_held or self._reading is self._connections.gateway
 
     @property
     def may_overlay(self) -> bool:
-        """Whether the next query reads only committed rows, on a snapshot of its own."""
+        """Return whether the next query reads only committed rows, on a snapshot of its own."""
         current = self._current()
         return self._reading is None and (
             current is None or not (current.implicit or current.writers or self._stands_still(current))
         )
 
     def on_shard(self, number: int, filters: Filters = None) -> duck.Connection:
-        """Return the connection for a query that needs only this shard. filters: as in `Transactions.show`."""
+        """Return the connection for a query that needs only this shard. `Transactions.show` describes `filters`."""
         self._admit((number,))
         self.start_statement((number,))
         transaction = self._explicit
@@ -211,11 +216,11 @@ class SessionSnapshots:
         give_up: Callable[[], None] = lambda: None,
         filters: Filters = None,
     ) -> None:
-        """Run a statement that reads several shards, so that it sees them as of one moment. Raises errors.Error.
+        """Run a statement on a consistent snapshot of several shards. Raises errors.Error.
 
-        run: may be called twice. It leaves rows on the connection, whose snapshot then ends with `end_reading`.
-        connection: on which it runs; None for the one to the gateway. give_up: called when the rows that `run` has
-        left are not wanted after all. filters: as in `Transactions.show`.
+        `run` starts the statement on `connection`, or on the gateway connection for None, and may be called twice.
+        `give_up` discards the rows of the first call in that case. The snapshot lasts until `end_reading`.
+        `Transactions.show` describes `filters`.
         """
         gate = self._shared.gate
         transaction = self._explicit
@@ -225,12 +230,12 @@ class SessionSnapshots:
             return
         writers = transaction.writers if transaction is not None else {}
         if connection is not None and any(writer.connection is connection for writer in writers.values()):
-            run()  # A writer's snapshot has all that it reads.
+            run()  # A writer's snapshot already covers everything that it reads.
             return
         self._admit(numbers)
         before = gate.commits
         if before == self._commits_seen and gate.quiet and not writers:
-            # Nobody has committed for a while: it costs less to look again if somebody does than to take a snapshot.
+            # Nothing has committed recently, so rerunning after a concurrent commit is cheaper than taking a snapshot.
             self._shared.show(numbers, filters)
             run()
             if gate.commits == before:
@@ -255,7 +260,7 @@ class SessionSnapshots:
             raise
 
     def begin_together(self, numbers: Collection[int]) -> None:
-        """Have the gateway's connection see these shards as of one moment, until `end_reading`. Raises errors.Error."""
+        """Begin a consistent snapshot of these shards at the gateway, until `end_reading`. Raises errors.Error."""
         transaction = self._explicit
         if transaction is not None and self._stands_still(transaction):
             self._hold(transaction)
@@ -266,7 +271,7 @@ class SessionSnapshots:
             self._begin_reading(reader, numbers)
 
     def read_overlaid(self, numbers: Collection[int], filters: Filters, run: Callable[[], None]) -> None:
-        """As `read_together`, for a query of the gateway's views, without waiting for a checkpoint."""
+        """Run a query of the gateway's views like `read_together`, but without waiting for a checkpoint."""
         with self._overlaying(numbers, filters):
             overlay = self.overlay
         try:
@@ -279,7 +284,7 @@ class SessionSnapshots:
 
     @contextmanager
     def overlaid(self) -> Iterator[None]:
-        """As `one_moment`, for a block that only queries the gateway's views. It waits for no checkpoint."""
+        """Run a block that only queries the gateway's views like `one_moment`, without waiting for a checkpoint."""
         self.read_overlaid(list(self._shared.stores), None, self._connections.transactions.check_layout)
         try:
             yield
@@ -288,19 +293,20 @@ class SessionSnapshots:
 
     @contextmanager
     def _overlaying(self, numbers: Collection[int], filters: Filters) -> Iterator[int]:
-        """Begin a snapshot, run the block at its moment, and yield the number of its last commit."""
+        """Begin a snapshot, and yield the number of its last commit while the shards are still frozen."""
         self._admit(numbers)
         reader = self._connections.gateway
         with self._shared.frozen(numbers, filters, waits=False) as (commits, unflushed):
             self._begin_reading(reader, numbers)
             if unflushed and (catalog := self._shared.catalog()) is not None:
-                from .memtable_overlay import MemtableOverlay  # Late: few queries meet a checkpoint.
+                # Imported lazily: few queries coincide with a checkpoint.
+                from .memtable_overlay import MemtableOverlay
 
                 self.overlay = MemtableOverlay(reader, catalog, numbers, unflushed)
             yield commits
 
     def begin_snapshot(self, connection: duck.Connection) -> None:
-        """Begin a DuckDB transaction that sees all shards as of one moment, on a connection of the caller's own."""
+        """Begin a DuckDB transaction with a consistent snapshot of all shards, on the caller's own connection."""
         self._admit(self._shared.stores)
         with self._shared.gate.snapshot():
             duck.begin(connection)
@@ -309,10 +315,10 @@ class SessionSnapshots:
 
     @contextmanager
     def one_moment(self) -> Iterator[None]:
-        """While the block runs, what the connection to the gateway reads of the shards is as of one moment.
+        """Run the block with a consistent snapshot of all shards on the gateway connection. Raises errors.Error.
 
-        A transaction that has written keeps to what its writers see. Behind the block others see what it has made.
-        Raises errors.Error.
+        A transaction that has written keeps the snapshots of its writers instead. Objects that the block creates become
+        visible to other connections when it ends.
         """
         current = self._current()
         if self._held or self._reading is not None or (current is not None and current.has_written):
@@ -330,9 +336,9 @@ class SessionSnapshots:
         self.end_reading(must_commit=True)
 
     def look_together(self) -> None:
-        """Let the writers and the connection to the gateway see the same commits, up to `end_reading`.
+        """Synchronize the snapshots of the writers and the gateway connection, until `end_reading`.
 
-        For statements of a transaction that has written, which read both. Raises errors.Error.
+        This is for statements that read through both, in a transaction that has written. Raises errors.Error.
         """
         transaction = self._explicit
         if transaction is not None and not self._held:
@@ -344,10 +350,10 @@ class SessionSnapshots:
         in_turn: Callable[[Callable[[], None]], None] = lambda look: look(),
         beside: Collection[int] = (),
     ) -> dict[int, duck.Connection]:
-        """A connection to each of these shards, and the one to the gateway, all of which see them as of one moment.
+        """Return a connection to each of these shards, on a consistent snapshot that the gateway connection shares.
 
-        To be given back with `give_back`. in_turn: has what it is given done at that moment, by any thread. beside:
-        other shards that every connection is to see. Raises errors.Error.
+        The caller must return them with `give_back`. `in_turn` decides when, and in which thread, the function that
+        takes the snapshots runs. Every connection also sees the shards in `beside`. Raises errors.Error.
         """
         transaction = self._explicit
         if transaction is not None and self._stands_still(transaction):
@@ -371,10 +377,7 @@ class SessionSnapshots:
         return made
 
     def give_back(self, gateway: duck.Connection, snapshots: Mapping[int, duck.Connection]) -> None:
-        """Nobody reads on these connections any more. Never raises.
-
-        gateway: the connection to the gateway that goes with them.
-        """
+        """Release the connections from `take`, and the snapshot of their `gateway` connection. Never raises."""
         with suppress(Error):
             self.end_reading(gateway)
         transaction = self._explicit
@@ -384,10 +387,10 @@ class SessionSnapshots:
                 connection.close()
 
     def end_reading(self, of: duck.Connection | None = None, *, must_commit: bool = False) -> None:
-        """Nobody needs the snapshot that `read_together` took any more.
+        """End the snapshot that `read_together` has taken.
 
-        of: the connection on which it was taken, for a result that may end when there is a newer one on another.
-        must_commit: what was made meanwhile would be lost: raise errors.Error if it is.
+        If `of` is given, the snapshot must be on that connection, since a result may end after a newer snapshot has
+        begun on another. With `must_commit`, raise errors.Error if objects created in the snapshot are lost.
         """
         if self._reading is None or (of is not None and of is not self._reading):
             return
@@ -395,18 +398,19 @@ class SessionSnapshots:
         try:
             duck.clean_up(connection, self._ending("COMMIT"))
         except Error:
-            with suppress(Error):  # A statement that failed has ended it; DuckDB only wants to hear of it.
+            # A failed statement has aborted the transaction, but DuckDB still expects a ROLLBACK.
+            with suppress(Error):
                 duck.clean_up(connection, "ROLLBACK")
             if must_commit:
                 raise
 
     def leave(self, connection: duck.Connection) -> None:
-        """A connection was given away, with its snapshot."""
+        """Stop tracking a connection that was detached from the session together with its snapshot."""
         if self._reading is connection:
             self._reading = self.overlay = None
 
     def disown(self, connection: duck.Connection) -> None:
-        """A writer's connection has left the session: ending the snapshots must not commit its transaction."""
+        """Stop tracking a detached writer's connection, so that ending the snapshots does not commit it."""
         self._held = [one for one in self._held if one is not connection]
 
     def refresh(
@@ -415,9 +419,9 @@ class SessionSnapshots:
         numbers: Collection[int] | None,
         touched: Collection[int] | None = None,
     ) -> None:
-        """Let the writers see what was committed since.
+        """Restart the stale writers, so that they see the latest commits.
 
-        numbers: shards of which the gateway must see as much. touched: the shards whose writers look; None for all.
+        The gateway gets the same snapshot of the shards in `numbers`. `touched` limits the writers, or is None for all.
         """
         writers = [
             writer for writer in transaction.writers.values() if touched is None or writer.number in touched
@@ -440,10 +444,10 @@ class SessionSnapshots:
             writer.rebuild(own)
 
     def begin_writer(self, writer: ShardWriter, *, is_certain: bool = False) -> None:
-        """Begin a writer's DuckDB transaction. The caller is inside the gate, so that nobody commits meanwhile.
+        """Begin a writer's DuckDB transaction. The caller is inside the gate, so nothing commits meanwhile.
 
-        is_certain: the statement reads nothing but rows that are locked. Then it may take the snapshot itself, later:
-        whoever else commits changes other rows, and makes the writer begin anew before anybody reads these.
+        `is_certain` means that the statement reads only locked rows, so the snapshot may be taken lazily. Concurrent
+        commits then write other rows, and force the writer to restart before it reads those.
         """
         writer.begin()
         if not is_certain:
@@ -461,7 +465,7 @@ class SessionSnapshots:
         held, self._held = self._held, []
         self.end_reading()
         for connection in held:
-            with suppress(Error):  # A writer's has ended with its commit.
+            with suppress(Error):  # A writer's snapshot has already ended with its commit.
                 duck.clean_up(connection, self._ending(verb))
 
     def _ending(self, verb: str) -> str:
@@ -485,16 +489,16 @@ class SessionSnapshots:
             self._shared.pins.admit_scan(numbers)
 
     def _commits_of(self, writer: ShardWriter) -> tuple[int, int, int]:
-        """Count the changes so far of all that a writer sees: its shard, the reference tables and the definitions."""
+        """Return the change counts of all that a writer sees: its shard, the reference tables and the schema."""
         shared = self._shared
         return writer.store.commits, shared.stores[REFERENCE_SHARD].commits, shared.schema_changes
 
     def _stands_still(self, transaction: Transaction) -> bool:
-        """Whether all statements see the same moment."""
+        """Return whether the transaction's statements share one snapshot."""
         return bool(self._held) or transaction.isolation is Isolation.REPEATABLE_READ
 
     def _hold(self, transaction: Transaction, *, is_gateway_only: bool = False) -> None:
-        """Take the snapshots of a transaction that reads everything as of one moment, unless it has them."""
+        """Take the consistent snapshot that the transaction's statements share, unless it exists."""
         if self._held or transaction.snapshot is not None:
             return
         if transaction.isolation is Isolation.REPEATABLE_READ and not transaction.read_only:
@@ -529,10 +533,10 @@ class SessionSnapshots:
                 self._shared.snapshots.hold(commits)
 
     def _hold_writers(self, transaction: Transaction) -> None:
-        """Have them see what is committed now. The caller is inside the gate."""
+        """Move the writers to a snapshot of the latest commit. The caller is inside the gate."""
         for writer in transaction.writers.values():
             if writer.base == self._commits_of(writer):
-                writer.store.look(writer.connection)  # It may have left that for later.
+                writer.store.look(writer.connection)  # The writer may have deferred its snapshot.
                 continue
             if writer not in self._behind:
                 self._behind.append(writer)

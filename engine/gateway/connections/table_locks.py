@@ -26,7 +26,10 @@ Lock = tuple[Resource, Mode]
 
 @dataclass(frozen=True)
 class Uses:
-    """What a statement may use. read, written: tables and views. called: macros, types and sequences."""
+    """This lists the tables and views that a statement may read or write, and the other objects that it may call.
+
+    `called` has macros, types and sequences.
+    """
 
     read: Set[Key] = frozenset()
     written: Set[Key] = frozenset()
@@ -34,27 +37,27 @@ class Uses:
 
     @cached_property
     def keys(self) -> Set[Key]:
-        """The keys of all these objects."""
+        """Return the keys of all these objects."""
         return {*self.read, *self.written, *self.called}
 
     @cached_property
     def locks(self) -> list[Lock]:
-        """The locks that the statement needs, in the order in which all sessions take them."""
+        """Return the locks that the statement needs, in the order in which all sessions take them."""
         modes = dict.fromkeys(self.read, Mode.INTENTION_SHARED)
         modes |= dict.fromkeys(self.written, Mode.INTENTION_EXCLUSIVE)
         return _in_order(Mode.INTENTION_EXCLUSIVE, modes)
 
 
 FindUses = Callable[[], Uses]
-"""Returns the uses by the current catalog. It is called again after a wait, during which DDL may have changed them."""
+"""This returns the uses under the current catalog. It is called again after a wait, in case DDL has changed them."""
 
 
 @dataclass(frozen=True, slots=True)
 class DdlScope:
-    """What DDL must lock.
+    """A `DdlScope` lists what a DDL statement must lock.
 
-    changed: the objects that it creates, alters or drops. frozen: tables whose rows must not change meanwhile.
-    is_global: whether it can affect any table, and so excludes all other transactions.
+    `changed` has the objects that it creates, alters or drops, and `frozen` the tables whose rows must not change
+    meanwhile. `is_global` means that it can affect any table, and so excludes all other transactions.
     """
 
     changed: Set[Key] = frozenset()
@@ -63,7 +66,7 @@ class DdlScope:
 
     @property
     def locks(self) -> list[Lock]:
-        """The locks that the statement needs, in the order in which all sessions take them."""
+        """Return the locks that the statement needs, in the order in which all sessions take them."""
         modes = dict.fromkeys(self.frozen, Mode.SHARED) | dict.fromkeys(self.changed, Mode.EXCLUSIVE)
         return _in_order(Mode.EXCLUSIVE if self.is_global else Mode.INTENTION_EXCLUSIVE, modes)
 

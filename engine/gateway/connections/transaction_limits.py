@@ -1,9 +1,11 @@
-"""What ends a transaction from outside: `transaction_timeout`, `idle_in_transaction_session_timeout`, KILL TRANSACTION.
+"""This module aborts a transaction from outside its session, on a timeout or for KILL TRANSACTION.
 
-Promises: a transaction that must end is rolled back soon, and its locks are given up, also while its session does
-nothing; the session gets the reason with every statement until it sends ROLLBACK or COMMIT, and with that COMMIT, too.
-What is decided, such as a COMMIT at work, is not taken back. A timer hits no transaction but its own.
-Leaves to others: when a session's call begins and ends (`session.py`), rolling back (`transactions.py`).
+The timeouts are `transaction_timeout` and `idle_in_transaction_session_timeout`. The transaction is rolled back
+promptly and its locks are released, even if its session is idle. Every statement then fails with the reason until the
+session sends ROLLBACK or COMMIT, and so does that COMMIT. A decided outcome, such as a COMMIT in progress, is not
+reversed. A timer affects only its own transaction.
+
+`session.py` reports when a call begins and ends, and `transactions.py` does the rollback.
 """
 
 from __future__ import annotations
@@ -20,26 +22,24 @@ from ...transactions.transaction import Transaction
 from .transactions import SessionTransactions
 
 _AGAIN_S = 0.01
-"""After this time one looks again whether a session that was busy has noticed that its transaction must end."""
+"""A busy session whose transaction must end is checked again after this interval."""
 
 
 @dataclass(slots=True, eq=False)
 class _Timer:
-    """Calls `call` when the watchdog says so."""
+    """A `_Timer` invokes `call` when the watchdog expires it."""
 
     call: Callable[[_Timer], None]
 
     def expire(self) -> None:
-        """Its time is up."""
         self.call(self)
 
 
 class TransactionLimits:
-    """Those of one session.
+    """This class enforces the transaction limits of one session.
 
-    transaction_timeout_s: how long a transaction may take from its BEGIN to its end. idle_timeout_s: how long it may
-    wait for the session's next call. None for as long as it takes. on_end: called when a transaction was ended, while
-    the session runs no statement.
+    `transaction_timeout_s` limits the time from BEGIN to the end, and `idle_timeout_s` the time between the session's
+    calls. None means no limit. `on_end` is called after a transaction was aborted, while no statement is running.
     """
 
     def __init__(self, transactions: SessionTransactions, on_end: Callable[[], None] = lambda: None) -> None:
@@ -48,16 +48,19 @@ class TransactionLimits:
         self._transactions = transactions
         self._on_end = on_end
         self._calls = threading.Lock()
-        """Held by the session while it runs a statement, and by whoever ends its transaction in its place."""
+        """The session holds this lock while it runs a statement, as does a thread that aborts its transaction."""
         self._running: Running | None = None
         self._timed: tuple[Transaction | None, float | None] = (None, None)
-        """The transaction whose time counts, and the time that it was given."""
+        """This is the transaction that is being timed, and its timeout."""
         self._begun_at = 0.0
         self._whole: _Timer | None = None
         self._idle: _Timer | None = None
 
     def enter(self, running: Running | None, *, waits: bool) -> bool:
-        """Begin to run a statement, or return False in place of a wait. running: None if it cannot be canceled."""
+        """Begin a statement, or return False if that would block and `waits` is false.
+
+        `running` is None for a statement that cannot be canceled.
+        """
         if not self._calls.acquire(waits):
             return False
         self._running = running
@@ -67,7 +70,7 @@ class TransactionLimits:
         return True
 
     def leave(self) -> None:
-        """It has run it; rows may still be to come."""
+        """End a statement, whose rows may still be unread, and update the timers."""
         try:
             transaction = self._transactions.explicit
             if (transaction, self.transaction_timeout_s) != self._timed:
@@ -83,7 +86,7 @@ class TransactionLimits:
             self._calls.release()
 
     def close(self, stop: Callable[[], None]) -> None:
-        """The session ends. What it runs in another thread is waited for. stop: makes it come to its end soon."""
+        """Cancel the timers when the session ends. Call `stop` repeatedly until any running statement has ended."""
         while not self._calls.acquire(timeout=_AGAIN_S):
             stop()
         try:
@@ -94,7 +97,7 @@ class TransactionLimits:
             self._calls.release()
 
     def end(self, transaction: Transaction, error: QueryCanceledError) -> None:
-        """Let a transaction end with this error, if it is still open. May be called from any thread."""
+        """Abort a transaction with this error, if it is still open. May be called from any thread."""
         if not transaction.is_open:
             return
         if transaction.failure is None:
@@ -117,7 +120,7 @@ class TransactionLimits:
         self.end(transaction, error)
 
     def _time(self, transaction: Transaction | None) -> None:
-        """Count the time of a transaction that has begun, or was given another; that of the one before is over."""
+        """Replace the timer, because the transaction or its timeout has changed."""
         if self._whole is not None:
             watchdog.forget(self._whole)
             self._whole = None
@@ -129,7 +132,7 @@ class TransactionLimits:
             watchdog.watch(self._whole, self._begun_at + self.transaction_timeout_s)
 
     def _idle_too_long(self, timer: _Timer) -> None:
-        """End the transaction, unless its session has done something since."""
+        """Abort the transaction, unless its session has been active since the timer was set."""
         if not self._calls.acquire(blocking=False):
             return
         try:
@@ -138,7 +141,7 @@ class TransactionLimits:
                 return
             if running is not None:  # Otherwise the last statement was over when the timer began.
                 ends_at = running.left_at + self.idle_timeout_s
-                if running.busy or ends_at > time.monotonic():  # It reads rows.
+                if running.busy or ends_at > time.monotonic():  # The client is still fetching rows.
                     watchdog.watch(timer, max(ends_at, time.monotonic() + _AGAIN_S))
                     return
             error = transaction.failure = _idle()
@@ -168,7 +171,7 @@ class TransactionLimits:
 
     def _fail(self) -> None:
         """Roll the open transaction back. The caller holds `_calls`."""
-        with suppress(Error):  # The next statement finds the shard that could not.
+        with suppress(Error):  # If a shard could not roll back, the next statement detects that.
             self._transactions.fail()
         self._on_end()
 

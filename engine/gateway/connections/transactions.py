@@ -1,10 +1,11 @@
-"""The transactions of a session: how they begin and end, what they lock, and what they write on its connections.
+"""This module begins and ends a session's transactions, and manages their locks and writers.
 
-A statement that changes data runs in the session's transaction or, if it has begun none, in one of its own. On each
-shard that it changes, the session's connection to the shard is a writer, inside a DuckDB transaction.
-Promises: whatever ends a transaction leaves no connection inside one.
-Leaves to others: what its statements see (`snapshots.py`), locks, logs and commits (`transactions`), what
-statements do (`executor`).
+A write runs in the session's explicit transaction, or else in an implicit one. On each shard that it writes, the
+session's connection becomes a *writer* inside a DuckDB transaction. However a transaction ends, no connection is left
+inside one.
+
+`snapshots.py` decides what statements see, the `transactions` package implements locks, the WAL and commits, and
+`executor` runs the statements.
 """
 
 from __future__ import annotations
@@ -53,15 +54,15 @@ if TYPE_CHECKING:
     from .session_connections import SessionConnections
 
 _NO_WAY_BACK = frozenset({DeadlockError.sqlstate, SerializationError.sqlstate})
-"""SQLSTATEs of errors that end a transaction, whatever savepoints it has."""
+"""Errors with these SQLSTATEs abort the whole transaction, regardless of its savepoints."""
 _TRANSACTION_FAILED = "current transaction is aborted, commands ignored until end of transaction block"
 
 
 class SessionTransactions:
-    """The transactions of one session, one after another. Used by the thread of the session.
+    """This class manages the successive transactions of one session. The session's thread uses it.
 
-    session: its name, for SHOW TRANSACTIONS. before_commit: called before a change commits; what it raises undoes it.
-    current: the transaction that is open: one that BEGIN began, or that of the running statement.
+    `session` is the name shown by SHOW TRANSACTIONS. `before_commit` is called before a write commits, and rolls it
+    back by raising. `current` is the open transaction, whether explicit or implicit.
     """
 
     def __init__(
@@ -76,14 +77,14 @@ class SessionTransactions:
         self.current: Transaction | None = None
         self.lock_timeout_s: float | None = None
         self.default_read_only = False
-        """Whether transactions that do not say it may only read."""
+        """If this is true, transactions are read-only unless they specify otherwise."""
         self.is_remote = False
-        """Whether the running statement locks and writes only distributed tables, whose groups keep DDL away."""
+        """This is true if the running statement locks and writes only distributed tables, whose groups block DDL."""
         self._connections = connections
         self._before_commit = before_commit
         self.snapshots = SessionSnapshots(connections, shared, lambda: self.current)
         self.own: Overlay | None = None
-        """While a change runs at the gateway: what the transaction has written before."""
+        """This overlay has the transaction's earlier writes while a write runs at the gateway."""
         self._savepoints = Savepoints()
         self._began_at = 0
         self.keys = KeyChecking(self)
@@ -92,27 +93,27 @@ class SessionTransactions:
         self.beside = Beside()
         self.definitions = Defining(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
-        """Raises if the statement that runs was planned for rows that have moved since."""
+        """This hook raises if the running statement was planned for rows that have moved since."""
         self.check_version: Callable[[], None] = lambda: None
-        """Raises if the statement relies on a version of the catalog that DDL has replaced while it waited."""
+        """This hook raises if the statement relies on a catalog version that DDL has replaced while it waited."""
         self.on_read_lock: Callable[[Transaction, Resource, Table | None], None] = lambda *_: None
-        """Called for each lock that a reader can get: on rows of a table, and for None a table lock."""
+        """This is called for each lock that a reader can take, with the table for row locks and None otherwise."""
 
     @property
     def explicit(self) -> Transaction | None:
-        """The transaction that BEGIN began, if one is open."""
+        """Return the open transaction if it was started by BEGIN."""
         return self.current if self.current is not None and not self.current.implicit else None
 
     @property
     def snapshot_tick(self) -> int | None:
-        """The key maps' tick from before the snapshot that its statements share, if they share one."""
+        """Return the key maps' tick from before the transaction's shared snapshot, or None without such a snapshot."""
         is_held = self.snapshots.is_held or (self.current is not None and self.current.snapshot is not None)
         return self._began_at if is_held else None
 
     # Beginning and ending
 
     def begin(self, isolation: Isolation, *, read_only: bool, waits: bool = True) -> Transaction:
-        """BEGIN: the transaction that is open from now on. waits: as in `Transactions.begin`."""
+        """Begin an explicit transaction, and return it. `Transactions.begin` describes `waits`."""
         invariant(self.current is None, "a transaction begins when none is open")
         self.beside.has_lasting = False
         self._began_at = key_map.tick()
@@ -120,12 +121,12 @@ class SessionTransactions:
         return begun
 
     def commit(self) -> bool:
-        """COMMIT: whether the changes were made; a transaction that has failed is rolled back. Raises errors.Error."""
+        """Commit, and return whether that happened. A failed transaction is rolled back. Raises errors.Error."""
         return complete(self.commit_task())
 
     @property
     def is_in_memory(self) -> bool:
-        """Whether a transaction is open that can commit or be prepared without DuckDB."""
+        """Return whether the open transaction can commit or be prepared without DuckDB."""
         transaction = self.explicit
         return (
             transaction is not None
@@ -139,7 +140,7 @@ class SessionTransactions:
         )
 
     def commit_task(self) -> Task[bool]:
-        """Do `commit` as a task. The caller is in a thread, unless the transaction `is_in_memory`."""
+        """Run `commit` as a task. The caller must be in a worker thread, unless the transaction `is_in_memory`."""
         transaction = self.explicit
         if transaction is None:
             return False
@@ -167,14 +168,14 @@ class SessionTransactions:
             self._reserve_sequences(transaction)
 
     def _reserve_sequences(self, transaction: Transaction) -> None:
-        """The values in a write set were reserved when they were drawn."""
+        """Reserve the drawn sequence values, unless there are only write sets, whose values are already reserved."""
         if transaction.defines or not all(writer.rows for writer in transaction.writers.values()):
             self._before_commit()
 
     def leave(self) -> None:
-        """Let the open transaction go on without the session, which is in none any more. Raises errors.Error.
+        """Detach the open transaction from the session, in order to prepare it. Raises errors.Error.
 
-        It has its locks, and nothing can be in the way of what it has done: its writers have that as operations.
+        It keeps its locks, so nothing can conflict with its writes, which its writers have recorded as operations.
         """
         transaction = self.open()
         self.snapshots.let_go()
@@ -183,7 +184,7 @@ class SessionTransactions:
         # It acquires no more locks on rows, so it stays serializable without these.
         self.shared.locks.release_revocable(transaction.id)
         if self.shared.binds(transaction, counts_advisory=False):
-            self.lock_tables()  # What it does is to mean the same whenever it is done.
+            self.lock_tables()  # Block DDL, so that its operations mean the same whenever they are applied.
         else:  # DDL need not wait for a transaction that has only read.
             for resource in filter(is_table_lock, self.shared.locks.held(transaction.id)):
                 self.shared.locks.release(transaction.id, resource)
@@ -192,7 +193,7 @@ class SessionTransactions:
         for writer in transaction.writers.values():
             self.preparing.stage(transaction, writer, self._connections)
         interruption.decide()
-        self._release("COMMIT")  # What the session has made for itself stays.
+        self._release("COMMIT")  # The session's temporary objects persist.
         if transaction.snapshot is not None:
             self.shared.snapshots.let_go(transaction.snapshot)
             transaction.snapshot = None
@@ -200,14 +201,14 @@ class SessionTransactions:
         self.current = None
 
     def _commit(self, transaction: Transaction) -> Task[None]:
-        """Commit, and tell those who count how long each phase of it took. Raises errors.Error."""
+        """Commit, and report the duration of each phase to monitoring. Raises errors.Error."""
         try:
             yield from self.shared.commit_task(transaction)
         finally:
             note_phases(transaction.phases)
 
     def roll_back(self) -> None:
-        """ROLLBACK, of whatever state. Raises errors.Error."""
+        """Roll back the current transaction, in whatever state it is. Raises errors.Error."""
         transaction = self.current
         self.current = None
         if transaction is None:
@@ -220,10 +221,10 @@ class SessionTransactions:
             self.definitions.settle()
 
     def fail(self, error: BaseException | None = None) -> None:
-        """A statement of the open transaction has raised: its changes are undone now, and it waits for its end.
+        """Mark the open transaction as failed after a statement has raised, and undo its writes.
 
-        If it can go back to a savepoint, they wait for that. error: why; one for which others must not have to wait
-        for its locks any longer leaves no way back.
+        If it can still roll back to a savepoint, its writes and locks remain. A deadlock or serialization `error` rules
+        that out, so that other transactions need not wait for its locks.
         """
         transaction = self.explicit
         if transaction is None:
@@ -253,27 +254,28 @@ class SessionTransactions:
 
     @property
     def has_looked(self) -> bool:
-        """Whether the transaction that BEGIN began has read or written anything, or has savepoints."""
+        """Return whether the explicit transaction has read or written anything, or has savepoints."""
         return self.explicit is not None and (self.explicit.has_looked or bool(self._savepoints))
 
     def open(self) -> Transaction:
-        """The transaction in which a statement runs that needs one."""
+        """Return the current transaction, for a statement that requires one."""
         if self.current is None:
             raise InternalError("statement requires a transaction, but none is open")
         return self.current
 
     def lock(self, targets: Iterable[LockedRows], *, shared: bool = False, wait: IfTaken = "wait") -> bool:
-        """Lock what a statement of the transaction can write, then let it see what is there.
+        """Lock the rows that a statement may write, and then refresh its snapshots.
 
-        False if a row was skipped. Raises errors.Error.
+        Return False if a row was skipped. Raises errors.Error.
         """
         transaction = self.open()
         if transaction.isolation is Isolation.REPEATABLE_READ:
-            self.snapshots.start_statement()  # Its snapshot is as of the statement, not as of the end of the waiting.
+            # The snapshot dates from the start of the statement, not the end of the wait.
+            self.snapshots.start_statement()
         targets = list(targets)
         if targets:
             self.snapshots.let_go()
-        # In one order, whichever is changed: tables that a foreign key links would wait for each other.
+        # Lock in a fixed order, or writes to tables that a foreign key links could deadlock.
         if len(targets) > 1:
             targets.sort(key=lambda one: one.table.key)
         for target in targets:
@@ -288,16 +290,16 @@ class SessionTransactions:
                     wait=wait,
                 ):
                     return False
-        self.check_layout()  # The catalog's lock keeps no switch away that another primary has made.
+        self.check_layout()  # The catalog lock does not prevent a layout switch by another primary.
         if transaction.writers:
-            # A change of certain keys reads no other rows; without a shard key, it only adds some and reads none.
+            # A write of known keys reads no other rows. Without a shard key, it only inserts and reads nothing.
             is_certain = bool(targets) and all(target.keys is not None for target in targets)
             touched = {number for target in targets if target.table.strategy.key for number in target.shards}
             self.snapshots.start_statement(touched if is_certain else None)
         return True
 
     def lock_read(self, read: Iterable[tuple[Table, int]]) -> None:
-        """Keep these rows, of tables on shards of the database, as they are. Raises errors.Error."""
+        """Take shared locks on all rows of these (table, database shard) pairs. Raises errors.Error."""
         transaction = self.current
         if transaction is not None:
             for table, number in sorted(read, key=lambda one: (one[1], one[0].key)):
@@ -305,9 +307,9 @@ class SessionTransactions:
                 self.on_read_lock(transaction, rows_of(table, number), table)
 
     def lock_tables(self, uses: FindUses = Uses, *, reads: bool = False) -> None:
-        """Keep DDL away from a statement's tables until the transaction ends, if one is open. Raises errors.Error.
+        """Lock a statement's tables against DDL until the open transaction, if any, ends. Raises errors.Error.
 
-        reads: the statement only reads, which needs no lock at READ COMMITTED.
+        `reads` means that the statement only reads, which needs no lock at READ COMMITTED.
         """
         transaction = self.current
         if transaction is None or (self.is_remote and not reads):
@@ -344,7 +346,7 @@ class SessionTransactions:
     def try_lock_tables(self, uses: Uses, is_current: Callable[[], bool]) -> bool:
         """Lock tables in the open transaction if that needs no wait, and return whether they are locked.
 
-        is_current: whether the catalog is still one that has no uncommitted DDL, and that the statement was planned by.
+        `is_current` returns whether the statement's plan still matches the catalog, and there is no uncommitted DDL.
         """
         transaction, locks = self.open(), self.shared.locks
         missing = locks.missing(transaction.id, uses.locks)
@@ -368,17 +370,17 @@ class SessionTransactions:
 
     @property
     def savepoints(self) -> tuple[str, ...]:
-        """The names of those that the open transaction has, in order."""
+        """Return the names of the open transaction's savepoints, oldest first."""
         return self._savepoints.names
 
     def can_go_back(self, error: BaseException | None) -> bool:
-        """Whether the open transaction keeps its locks behind an error, since it may go back to a savepoint."""
+        """Return whether the transaction can roll back to a savepoint after this error, and so keeps its locks."""
         if not self._savepoints or self.explicit is None or self.explicit.failure is not None:
             return False
         return not (isinstance(error, Error) and error.sqlstate in _NO_WAY_BACK)
 
     def savepoint(self, name: str) -> None:
-        """SAVEPOINT. Raises errors.Error."""
+        """Create a savepoint. Raises errors.Error."""
         transaction = self.open()
         self.write_sets.spill()
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
@@ -386,14 +388,14 @@ class SessionTransactions:
         self._savepoints.add(Savepoint(name, marks, level, made, self.keys.state()))
 
     def release_savepoint(self, name: str) -> None:
-        """RELEASE. Raises ProgrammingError if there is none of this name."""
+        """Release a savepoint. Raises ProgrammingError if it does not exist."""
         self._savepoints.release(name)
 
     def roll_back_to(self, name: str) -> None:
-        """ROLLBACK TO: undo what was changed since; a transaction that failed since goes on. Raises errors.Error."""
+        """Roll back to a savepoint, which reactivates a transaction that has failed since. Raises errors.Error."""
         transaction = self.open()
         savepoint = self._savepoints.go_back(name)
-        transaction.write_sets.clear()  # They came later.
+        transaction.write_sets.clear()  # Any write sets are newer than the savepoint.
         self.write_sets.forget()
         self.keys.restore(savepoint.checks)
         marks = {number: writer.mark() for number, writer in transaction.writers.items()}
@@ -407,7 +409,7 @@ class SessionTransactions:
         self.beside.undo(self._connections.gateway, savepoint.beside)
         for writer in transaction.writers.values():
             writer.forget_since(savepoint.marks.get(writer.number, 0))
-            writer.base = None  # It begins anew.
+            writer.base = None  # This forces the writer to restart.
         if transaction.snapshot is None:
             self.snapshots.refresh(transaction, None)
         else:
@@ -415,7 +417,7 @@ class SessionTransactions:
         transaction.state = State.ACTIVE
 
     def drop_deferred(self) -> list[str]:
-        """Forget the deferred checks, also those that a savepoint would bring back; the names of their constraints."""
+        """Discard all deferred checks, also those in savepoints, and return the names of their constraints."""
         names: set[str] = set()
 
         def drop(state: CheckingState) -> CheckingState:
@@ -426,7 +428,7 @@ class SessionTransactions:
         return sorted(names)
 
     def add_deferred(self, checks: Iterable[Check]) -> None:
-        """Have these checks wait for COMMIT, whichever savepoint the transaction goes back to."""
+        """Defer these checks until COMMIT, even if the transaction rolls back to a savepoint."""
         added = {check.about: check for check in checks}
         self._change_checks(lambda state: CheckingState({**state.waiting, **added}, state.modes))
 
@@ -434,7 +436,7 @@ class SessionTransactions:
         self.keys.restore(change(self.keys.state()))
         self._savepoints.change_checks(change)
 
-    # Changing
+    # Writes and DDL
 
     @contextmanager
     def defining(
@@ -450,8 +452,10 @@ class SessionTransactions:
 
     @contextmanager
     def changing(self, statement: str, *, waits: bool = True) -> Iterator[Transaction]:
-        """The transaction in which a statement changes data: the session's or, if it has begun none, one that commits
-        when the block ends well and is undone when it raises. waits: as in `Transactions.begin`."""
+        """Yield the transaction for a write: the session's open one, or else an implicit one.
+
+        An implicit transaction commits unless the block raises. `Transactions.begin` describes `waits`.
+        """
         if self.current is not None:
             yield self.current
             return
@@ -482,22 +486,22 @@ class SessionTransactions:
 
     @contextmanager
     def atomic(self, numbers: Sequence[int], *, is_certain: bool = False) -> Iterator[dict[int, ShardWriter]]:
-        """Writers for these shards, in the transaction of the statement.
+        """Yield writers for these shards, in the statement's transaction.
 
-        is_certain: it reads nothing but rows whose keys are locked.
+        `is_certain` means that the statement reads only rows whose keys are locked.
         """
         with self.changing("") as transaction:
             yield {number: self._writer(transaction, number, is_certain=is_certain) for number in numbers}
 
     def writers(self) -> dict[int, duck.Connection]:
-        """By shard that the transaction has changed, the connection that sees the changes."""
+        """Return the connection that sees the uncommitted writes, for each shard that the transaction has written."""
         found = self.current.writers if self.current is not None else {}
         return {number: writer.connection for number, writer in found.items() if writer.changed}
 
     def overlay(
         self, gateway: Gateway, *, has_own_names: bool, is_collated: Callable[[Table], bool]
     ) -> Overlay:
-        """What the transaction has written, to be put over what the gateway's connection sees, for one statement."""
+        """Return an overlay of the transaction's writes on the gateway connection, for one statement."""
         from .overlay import Overlay
 
         return Overlay(
@@ -510,7 +514,7 @@ class SessionTransactions:
         )
 
     def show_own(self, text: str) -> None:
-        """Let a text that a change runs on the gateway's connection see what the transaction has written before.
+        """Make the transaction's earlier writes visible to SQL that a write runs at the gateway.
 
         Raises errors.Error.
         """
@@ -518,18 +522,18 @@ class SessionTransactions:
             self.own.show_reached(text)
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
-        """What a change reads a shard of a table from at the gateway, and the column with DuckDB's number of a row."""
+        """Return the relation through which a write reads a table's shard at the gateway, and its rowid column."""
         if table.is_distributed:
             return numbered_view(table), "rowid"
         return (shard_table(table, shard), "rowid") if self.own is None else self.own.numbered(table, shard)
 
     def may_have_changed(self, table: Table, number: int) -> bool:
-        """Whether the transaction may have written rows of a table on a shard of the database."""
+        """Return whether the transaction may have written a table on a database shard."""
         whole = rows_of(table, number)
         return self.current is not None and any(known == whole for known, _ in self.current.locked)
 
     def deviating(self) -> Settings:
-        """DuckDB's settings on the session's connections, where they are not the usual ones."""
+        """Return the session's non-default DuckDB settings that are logged with writes."""
         return self._connections.deviating(self._connections.settings_version())
 
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
@@ -553,7 +557,7 @@ class SessionTransactions:
         return writer
 
     def _release(self, verb: str) -> None:
-        """The transaction has ended, and with it its savepoints and snapshots."""
+        """Clear the savepoints, snapshots and other session state of a transaction that has ended."""
         self._savepoints.clear()
         self.keys.clear()
         self.write_sets.forget()

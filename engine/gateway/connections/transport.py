@@ -1,9 +1,10 @@
-"""Types that Arrow changes: how a column leaves its shard, and how it becomes at the gateway what it was.
+"""This module encodes the types that Arrow does not preserve when rows leave a shard, and restores them on arrival.
 
-Tried with every type of DuckDB 2.0, with its setting `arrow_lossless_conversion`: all but these come back as they were.
-- An ENUM comes back as VARCHAR, wherever it stands in a type, and a list of enums may not be empty.
+With `arrow_lossless_conversion`, every type of DuckDB 2.0 was found to survive the round trip, except for these:
+
+- An ENUM comes back as VARCHAR, at any depth of a type, and a list of enums must not be empty.
 - A TUPLE comes back as a STRUCT.
-- A state of an aggregate comes back as the values it consists of; most can be made states again.
+- An aggregate state comes back as its underlying values. Most can be converted to states again.
 - A UNION whose member is NULL comes back as NULL (see `unions.py`).
 """
 
@@ -24,13 +25,13 @@ _NOT_CARRIED = re.compile(r"\bAGGREGATE_STATE\b")
 _CHECKED = re.compile(r"AGGREGATE_STATE|INTERVAL")
 
 States = Mapping[str, str]
-"""By the name of a column that is a state: a template that makes it of the value as which it arrived."""
+"""This maps each aggregate state column to an SQL template that rebuilds the state from the received value."""
 
 
 def can_be_carried(columns: Sequence[Column], states: States) -> bool:
-    """Whether Arrow carries values of all these types, with a cast at both ends where it needs one.
+    """Return whether Arrow can transfer all these columns, with casts at both ends where necessary.
 
-    A state that keeps enums may have a list of them in it, which may not be empty.
+    A state with enums is excluded, since it may contain an empty list of them.
     """
     return all(
         "ENUM(" not in states[column.name]
@@ -41,29 +42,29 @@ def can_be_carried(columns: Sequence[Column], states: States) -> bool:
 
 
 def are_plain(columns: Sequence[Column]) -> bool:
-    """Whether values of these types can leave a shard without the checks that `duck.open_export` adds."""
+    """Return whether these columns can leave a shard without the checks that `duck.open_export` adds."""
     return not nests_too_deep(columns) and not any(_CHECKED.search(column.type) for column in columns)
 
 
 def are_changed(columns: Sequence[Column]) -> bool:
-    """Whether Arrow brings one of these columns as another type."""
+    """Return whether Arrow changes the type of any of these columns."""
     return any(_CHANGED.search(_QUOTED.sub("", column.type)) for column in columns)
 
 
 def leaving(columns: Sequence[Column]) -> str:
-    """A select list of these columns as they leave their shard."""
+    """Return the select list that encodes these columns for Arrow."""
     return ", ".join(_leaving(column) for column in columns)
 
 
 def arrived(columns: Sequence[Column], states: States) -> str:
-    """A select list that makes the columns, as Arrow brought them, what they were."""
+    """Return the select list that restores the original types of columns received as Arrow."""
     return ", ".join(_arrived(column, states.get(column.name)) for column in columns)
 
 
 def select_lists(
     connection: duck.Connection, query: str, columns: Sequence[Column], parameters: Parameters
 ) -> tuple[str, str]:
-    """`leaving` and `arrived` for the columns of a query, whose states keep their types. Raises errors.Error."""
+    """Return the encoding and decoding select lists for a query, preserving aggregate states. Raises errors.Error."""
     if not has_states(columns):
         return leaving(columns), arrived(columns, {})
     nulls = typed_nulls(connection, query, columns, parameters)
@@ -75,7 +76,7 @@ def select_lists(
             back.append(_arrived(column, None))
             continue
         out.append(f"CAST({name} AS {column.type}) AS {name}")
-        # Through a list, since DuckDB fails with an internal error if it can push this cast into an Arrow scan.
+        # Wrap the value in a list: DuckDB has an internal error if it can push this cast into an Arrow scan.
         value = f"system.main.list_extract(system.main.list_value({name}), 1)"
         back.append(f"system.main.cast_to_type({value}, {nulls[column.name]}) AS {name}")
     return ", ".join(out), ", ".join(back)

@@ -1,7 +1,7 @@
-"""UNION values on their way through Arrow, which forgets a member that is NULL: as a STRUCT of the tag and all members.
+"""This module encodes a UNION as a STRUCT of its tag and all members, because Arrow loses a member that is NULL.
 
-Promises: `arriving` of `leaving` is the value, wherever in a type a UNION stands.
-Leaves to others: types without a UNION in them, other than those beside one (`transport.py`).
+`arriving` is the exact inverse of `leaving`, at any depth of a type. `transport.py` decides which columns are
+converted.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable
 from ...types import quote_string
 
 ENUM = re.compile(r"""("(?:[^"]|"")*")|\bENUM\((?:'(?:[^']|'')*'(?:, )?)*\)""")
-"""An ENUM type; a name in quotes comes first, so that what is inside it is not taken for one."""
+"""This matches an ENUM type. Quoted names match first, so that their contents are not mistaken for one."""
 
 _TOKEN = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'|[(),]|[^"'(),]+""")
 _FIELD = re.compile(r"""("(?:[^"]|"")*"|\S+) (.*)""", re.DOTALL)
@@ -22,16 +22,16 @@ _QUOTED = re.compile(r""""(?:[^"]|"")*"|'(?:[^']|'')*'""")
 _UNION = re.compile(r"\bUNION\(")
 
 _Convert = Callable[[str, str, int], str]
-"""A value, its type, and how many lambdas it stands in, to the value as it is at the other end."""
+"""A converter takes a value's SQL, its type and the lambda nesting depth, and returns the converted SQL."""
 
 
 def has_union(kind: str) -> bool:
-    """Whether a UNION stands anywhere in a type."""
+    """Return whether a type contains a UNION at any depth."""
     return _UNION.search(_QUOTED.sub("", kind)) is not None
 
 
 def leaving(value: str, kind: str, depth: int = 0) -> str:
-    """SQL of a value of type `kind` as it leaves. depth: how many lambdas it stands in."""
+    """Return SQL that encodes a value of type `kind` for Arrow. `depth` counts the enclosing lambdas."""
     if not has_union(kind):
         carried = ENUM.sub(lambda found: found.group(1) or "VARCHAR", kind)
         return value if carried == kind else f"CAST({value} AS {carried})"
@@ -46,7 +46,7 @@ def leaving(value: str, kind: str, depth: int = 0) -> str:
 
 
 def arriving(value: str, kind: str, depth: int = 0) -> str:
-    """SQL of the value of type `kind` that arrived as `value`. depth: how many lambdas it stands in."""
+    """Return SQL that decodes a received value to type `kind`. `depth` counts the enclosing lambdas."""
     if not has_union(kind):
         return f"CAST({value} AS {kind})"
     members = _members(kind)
@@ -60,13 +60,13 @@ def arriving(value: str, kind: str, depth: int = 0) -> str:
 
 
 def _members(kind: str) -> list[tuple[str, str]] | None:
-    """The tags of a UNION, as they are written in its type, with their types; None for another type."""
+    """Return the tags of a UNION type as written, with their types, or None for any other type."""
     found = _NESTED.fullmatch(kind)
     return _fields(found.group(2)) if found is not None and found.group(1) == "UNION" else None
 
 
 def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
-    """SQL of a value of a nested type, with `convert` for what is inside it."""
+    """Return SQL that applies `convert` to the elements or fields of a nested value."""
     suffix = _SUFFIX.fullmatch(kind)
     if suffix is not None:
         element, length = suffix.groups()
@@ -97,13 +97,13 @@ def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
 
 
 def _fields(text: str) -> list[tuple[str, str]]:
-    """The names of a list of fields, as they are written, with their types."""
+    """Parse a field list into names, as written, and types."""
     found = [_FIELD.fullmatch(field) for field in _split(text)]
     return [(one.group(1), one.group(2)) for one in found if one is not None]
 
 
 def _split(text: str) -> list[str]:
-    """The parts of a text between its outermost commas."""
+    """Split a text at its top-level commas."""
     parts, depth = [""], 0
     for token in _TOKEN.findall(text):
         depth += {"(": 1, ")": -1}.get(token, 0)
@@ -115,5 +115,5 @@ def _split(text: str) -> list[str]:
 
 
 def _string(name: str) -> str:
-    """A name as it is written in a type, as a string literal."""
+    """Convert a possibly quoted field name to a string literal."""
     return quote_string(name[1:-1].replace('""', '"') if name.startswith('"') else name)

@@ -1,7 +1,7 @@
-"""The write sets of a session's transaction: its point writes, until it commits or needs them in DuckDB.
+"""This module buffers a transaction's point writes in write sets, until it commits or needs them in DuckDB.
 
-Any other statement first *spills* them into the transaction's writers. After that only runs of inserts are buffered.
-Leaves to others: which statements qualify (`executor/dml/point`), and spilling (`dispatch/execution.py`).
+Any other statement first *spills* them into the transaction's writers. After that, only runs of inserts are buffered.
+`executor/dml/point` decides which statements qualify, and `dispatch/execution.py` triggers the spill.
 """
 
 from __future__ import annotations
@@ -20,11 +20,11 @@ if TYPE_CHECKING:
     from .transactions import SessionTransactions
 
 _RUN = 3
-"""After so many inserted rows with no other statement between them, more are likely to follow."""
+"""After this many rows are inserted with no other statement between them, more are likely to follow."""
 
 
 class SessionWriteSets:
-    """Used by the thread of the session."""
+    """This class manages the write sets of one session. Only the session's thread uses it."""
 
     def __init__(self, transactions: SessionTransactions, connections: SessionConnections) -> None:
         self._transactions = transactions
@@ -33,12 +33,12 @@ class SessionWriteSets:
         self._caches: dict[int, tuple[object, RowCache]] = {}
 
     def continues_run(self, rows: int) -> bool:
-        """Count an insert after a spill; whether buffering it pays."""
+        """Count the rows of an insert after a spill, and return whether buffering them pays off."""
         self._inserts += rows
         return self._inserts > _RUN
 
     def cache_of(self, writer: ShardWriter) -> RowCache:
-        """The rows as a writer sees them, until the next spill or its next snapshot."""
+        """Return a cache of the rows that a writer sees, valid until the next spill or the writer's next snapshot."""
         known = self._caches.get(writer.number)
         if known is None or known[0] != writer.base:
             cache = RowCache(
@@ -51,7 +51,7 @@ class SessionWriteSets:
         return known[1]
 
     def spill(self, *, ends_run: bool = True) -> None:
-        """Give DuckDB the writes, since the next statement may read or change their rows. Raises errors.Error."""
+        """Apply the write sets to DuckDB, since the next statement may use their rows. Raises errors.Error."""
         self._caches.clear()
         if ends_run:
             self._inserts = 0
@@ -66,18 +66,18 @@ class SessionWriteSets:
                 writers[number].record_rows(writes)
 
     def spill_if_large(self, number: int) -> None:
-        """Bound the memory of a shard's write set. Raises errors.Error."""
+        """Spill if a shard's write set has reached its memory limit. Raises errors.Error."""
         writes = self._transactions.open().write_sets.get(number)
         if writes is not None and writes.size_bytes >= FLUSH_BYTES:
             self.spill(ends_run=False)
 
     def forget(self) -> None:
-        """The transaction has ended, or gone back to a savepoint."""
+        """Reset the caches after the transaction has ended or rolled back to a savepoint."""
         self._inserts = 0
         self._caches.clear()
 
     def finish(self, *, rebuilds: bool = False) -> None:
-        """Turn the write sets into writers for the commit. rebuilds: as in `ShardWriter`. Raises errors.Error."""
+        """Turn the write sets into writers for the commit. `ShardWriter` describes `rebuilds`. Raises errors.Error."""
         transaction = self._transactions.open()
         if not transaction.write_sets:
             return

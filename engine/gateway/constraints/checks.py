@@ -1,14 +1,15 @@
-"""Whether keys still hold: a check locks the values that it is about, then looks for them.
+"""This module checks global unique keys and foreign keys, by locking the affected values and then searching for them.
 
-Who gives a row a unique value has that value alone. Who adds a row that refers to a value shares it, and who takes the
-value from the parent has it alone. So of two transactions that together would break a key, the second sees the first.
-Beyond `FEW` values the lock is that of all, and the check one query over the tables.
+Writing a unique value locks it exclusively. Referencing a parent's value takes a shared lock on it, and removing it
+from the parent an exclusive one. If two transactions would together violate a key, the second therefore sees the first.
+Beyond `FEW` values, a check locks all values and runs one query over the tables.
+
 Each replication group has its own lock table. A check locks its values in the groups that it has written and in those
 that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
-failover, so it does not matter when the others end, and any node can coordinate.
-Promises: what is committed has no duplicate and no orphan, at any isolation level.
-Leaves to others: which values a statement has changed (`executor/dml/keys/`), when checks run
-(`connections/key_checking.py`).
+failover, so it does not matter when the other locks end, and any node can coordinate.
+
+Committed data has no duplicates and no orphans, at any isolation level. `executor/dml/keys/` finds the values that a
+statement has changed, and `connections/key_checking.py` decides when checks run.
 """
 
 from __future__ import annotations
@@ -27,14 +28,15 @@ from .finder import Finder, all_shards, asking, numbered, shards_of
 from .locator import maps_of, shards_with
 
 _MOST_SORTED = 1 << 24
-"""So many hashes are in memory at a time, twice: 256 MB."""
+"""At most this many hashes are sorted at a time. Two copies of them take 256 MB."""
 
 
 @dataclass(frozen=True, slots=True)
 class UniqueCheck:
-    """Values have come to a unique key. placed: each with its shard, once for each row; None if they are many.
+    """This check verifies the values that were written to a unique key.
 
-    written: if they are many, and all in rows that the transaction's writers have, at most how many.
+    `placed` has a (shard, value) pair per row, or is None if there are many. In that case, `written` is an upper bound
+    on their number, provided that all are in rows of the transaction's writers.
     """
 
     finder: Finder
@@ -44,27 +46,27 @@ class UniqueCheck:
 
     @property
     def about(self) -> Hashable:
-        """What checks have in common that can be one."""
+        """Return a key that is equal for checks that can be merged."""
         return self.unique.key.table.key, self.name, "unique"
 
     @property
     def name(self) -> str:
-        """That of the constraint."""
+        """Return the name of the constraint."""
         return self.unique.definition.name
 
     def is_deferred(self, *, told: bool | None) -> bool:
-        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+        """Return whether the check is deferred until COMMIT, given the mode from SET CONSTRAINTS, if any."""
         definition = self.unique.definition
         return definition.deferrable and (definition.deferred if told is None else told)
 
     def together(self, other: UniqueCheck) -> UniqueCheck:
-        """A check for both."""
+        """Return one check that covers this one and `other`."""
         placed = None if self.placed is None or other.placed is None else self.placed + other.placed
         is_few = placed is not None and len(placed) <= FEW
         return replace(self, placed=placed if is_few else None, written=None)
 
     def outlasting(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
-        """As in `Check`."""
+        """Adapt the check to run after DDL has committed its rows. Return None if that DDL affects its table."""
         return None if is_affected(self.unique.key.table.name) else replace(self, written=None)
 
     def run(self) -> None:
@@ -80,7 +82,7 @@ class UniqueCheck:
             _refuse_repeated(self.unique, self.finder.count(self.unique.key, suspects))
 
     def _suspects(self) -> list[Value] | None:
-        """Return the few of the many new values that the key maps cannot prove unique; None to check all rows."""
+        """Return the few new values that the key maps cannot prove unique, or None if all rows must be checked."""
         import numpy as np
 
         from ...transactions.hash_runs import NONE, repeated
@@ -108,11 +110,11 @@ class UniqueCheck:
         )
 
     def would_hold(self) -> bool:
-        """As `run`, before a row has the value: whether none has it."""
+        """Lock the values before they are written, and return whether no row has any of them."""
         return not self._count(self.placed or ())
 
     def _count(self, placed: Sequence[tuple[int, Value]]) -> Counter[Value]:
-        """Lock the values; how many rows have those of them that may be there twice."""
+        """Lock the values, and count the rows for each value that may be duplicated."""
         finder, key, values = self.finder, self.unique.key, {value for _, value in placed}
         lock_unique(finder, self.unique, values)
         shards = shards_with(finder.gateway, self.unique, values)
@@ -126,10 +128,11 @@ class UniqueCheck:
 
 @dataclass(frozen=True, slots=True)
 class LinkCheck:
-    """Values have come to the child of a foreign key or, if `are_gone`, left its parent. values: None for many.
+    """This check verifies values that were added to a foreign key's child or, if `are_gone`, removed from its parent.
 
-    only_new: whether all are in rows that the transaction has inserted. is_restricted: whether it must not wait.
-    is_anywhere: whether the rows may be on other shards than those of the transaction's writers.
+    `values` is None if there are many. `only_new` means that all are in rows that the transaction has inserted.
+    `is_restricted` forbids deferring the check. `is_anywhere` means that the rows may also be on shards where the
+    transaction has no writer.
     """
 
     finder: Finder
@@ -142,16 +145,16 @@ class LinkCheck:
 
     @property
     def about(self) -> Hashable:
-        """What checks have in common that can be one."""
+        """Return a key that is equal for checks that can be merged."""
         return self.link.child.table.key, self.name, self.are_gone
 
     @property
     def name(self) -> str:
-        """That of the constraint."""
+        """Return the name of the constraint."""
         return self.link.definition.name
 
     def is_deferred(self, *, told: bool | None) -> bool:
-        """Whether it waits for COMMIT. told: what SET CONSTRAINTS has said."""
+        """Return whether the check is deferred until COMMIT, given the mode from SET CONSTRAINTS, if any."""
         definition = self.link.definition
         return (
             definition.deferrable
@@ -160,20 +163,20 @@ class LinkCheck:
         )
 
     def together(self, other: LinkCheck) -> LinkCheck:
-        """A check for both."""
+        """Return one check that covers this one and `other`."""
         values = None if self.values is None or other.values is None else self.values | other.values
         is_few = values is not None and len(values) <= FEW
         only_new, is_anywhere = self.only_new and other.only_new, self.is_anywhere or other.is_anywhere
         return replace(self, values=values if is_few else None, only_new=only_new, is_anywhere=is_anywhere)
 
     def outlasting(self, is_affected: Callable[[str], bool]) -> LinkCheck | None:
-        """As in `Check`."""
+        """Adapt the check to run after DDL has committed its rows. Return None if that DDL affects its tables."""
         if is_affected(self.link.child.table.name) or is_affected(self.link.parent.table.name):
             return None
         return replace(self, only_new=False, is_anywhere=True)
 
     def lock(self, wait: ValueWait = "wait") -> bool:
-        """Lock the values; False if one was skipped. Raises as locks do."""
+        """Lock the values, and return False if one was skipped. Raises the errors of lock acquisition."""
         finder, parent, child = self.finder, self.link.parent, self.link.child
         values = self.values if self.link.by_value else None
         purpose = Purpose.TAKEN if self.are_gone else Purpose.REFERRED
@@ -185,12 +188,12 @@ class LinkCheck:
         )
 
     def would_hold(self) -> bool:
-        """As `run`, before a row refers to the values: whether the parent has them."""
+        """Lock the values before a row references them, and return whether the parent has them all."""
         self.lock()
         return self.finder.has_all(self.link.parent, self.values or ())
 
     def run(self) -> None:
-        """Raise IntegrityError if a row refers to one of the values, and the parent has it not."""
+        """Raise IntegrityError if a child row references one of the values and the parent lacks it."""
         parent = self.link.parent.table
         try:
             self._run()
@@ -217,7 +220,7 @@ class LinkCheck:
 
 
 def whole_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | LinkCheck]:
-    """Checks of all rows, for the constraints of distributed tables that have these names."""
+    """Return full-table checks for the constraints of distributed tables that have these names."""
     checks: list[UniqueCheck | LinkCheck] = []
     for one in finder.gateway.catalog.grouped.values() if names else ():
         keys = finder.gateway.shared(KeptKeys).of(one.table)
@@ -227,7 +230,7 @@ def whole_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | L
 
 
 def lock_unique(finder: Finder, unique: Unique, values: Collection[Value] | None) -> None:
-    """Lock values that come to a unique key, or for None all. Raises errors.Error."""
+    """Lock the values that are written to a unique key, or all values for None. Raises errors.Error."""
     table, listed = unique.key.table, None if values is None else frozenset(values)
     lock = ValueLock(Purpose.UNIQUE, table.key, unique.definition.name, listed)
     finder.participant(table).lock_values(table, shards_of(unique.key, values), lock)
@@ -236,7 +239,7 @@ def lock_unique(finder: Finder, unique: Unique, values: Collection[Value] | None
 def check_unique(finder: Finder, unique: Unique) -> None:
     """Raise IntegrityError if two rows of the table have the same value.
 
-    Their hashes are sorted, some of them at a time if they are many: that takes a quarter of the time of a GROUP BY.
+    This sorts their hashes, in several passes if there are many, which takes a quarter of the time of a GROUP BY.
     """
     import numpy as np
 
@@ -258,7 +261,7 @@ def check_unique(finder: Finder, unique: Unique) -> None:
 
 
 def check_link(finder: Finder, link: Link) -> None:
-    """Raise IntegrityError if any row of the child refers to none."""
+    """Raise IntegrityError if any child row has no parent."""
     orphan = _any_orphan(finder, link, all_shards(link.child.table))
     if orphan is not None:
         raise _orphan_error(link, orphan, are_gone=False)
@@ -267,14 +270,14 @@ def check_link(finder: Finder, link: Link) -> None:
 def _any_orphan(
     finder: Finder, link: Link, shards: Collection[int], *, only_new: bool = False
 ) -> Value | None:
-    """A value of rows on these shards of the child that the parent has not."""
+    """Return a value on these shards of the child that the parent lacks, or None."""
     if not shards:
         return None
     child, parent = link.child, link.parent
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     texts = ", ".join(f"CAST(c.v{at} AS VARCHAR)" for at in range(len(child.parts)))
     with finder.gathering() as gathering:
-        # The child first: the parent of a row that others have committed is there by the time that it is looked for.
+        # Read the child first, so that the parent of a concurrently committed row is visible when it is looked up.
         children = gathering.relation(
             child.table, asking(shards, numbered(child.compared), child.present, () if only_new else None)
         )
@@ -295,7 +298,7 @@ def _refuse_repeated(unique: Unique, counts: Counter[Value]) -> None:
 
 
 def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError:
-    """PostgreSQL's error for this value."""
+    """Return PostgreSQL's foreign key violation error for a value."""
     definition = link.definition
     child, parent, name = link.child.table.name, link.parent.table.name, definition.name
     violated = Violated(link.child.table.schema, child, name)
@@ -316,6 +319,6 @@ def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError
 
 
 def _told(key: Key, columns: tuple[str, ...], value: Value) -> str:
-    """A value with its columns, in the order in which the constraint has them."""
+    """Format a value as `(columns)=(values)`, in the constraint's column order."""
     texts = dict(zip(key.columns, value, strict=True))
     return f"({', '.join(columns)})=({', '.join(texts[name] for name in columns)})"

@@ -1,8 +1,7 @@
-"""The keys that duckraft keeps, as their checks need them, and which of them a change can break.
+"""This module describes the keys that duckraft enforces across shards, and which of them a write can violate.
 
-The values of a key travel as texts: these are locked, compared and sent to other shards.
-Promises: two values of a key have the same texts just if a unique index of DuckDB takes them for equal.
-Leaves to others: finding rows (`finder.py`), judging them (`checks.py`).
+Key values are locked, compared and sent to other shards as strings. Two values have the same strings exactly if a
+DuckDB unique index considers them equal. `finder.py` searches for rows, and `checks.py` runs the checks.
 """
 
 from __future__ import annotations
@@ -30,10 +29,10 @@ if TYPE_CHECKING:
     from ..gateway import Gateway
 
 Value = tuple[str, ...]
-"""The texts of a key's parts in one row."""
+"""A value has the parts of a key in one row, as strings."""
 
 FEW = 256
-"""Up to so many values are locked and looked for one by one."""
+"""Up to this many values are locked and looked up individually."""
 
 _PRINTED_ALIKE: Mapping[str, type] = {
     **dict.fromkeys(INTEGER_TYPES, int),
@@ -41,16 +40,17 @@ _PRINTED_ALIKE: Mapping[str, type] = {
     "UUID": UUID,
     "DATE": date,
 }
-"""Types whose values have the same text in Python and in DuckDB."""
+"""Python and DuckDB format the values of these types identically."""
 _ACTIONS = frozenset({"CASCADE", "SET NULL", "SET DEFAULT"})
 
 
 @dataclass(frozen=True, eq=False)
 class Key:
-    """Columns or expressions of a table by which rows are found. A row with NULL in one of them has no value.
+    """A `Key` lists the columns or expressions by which rows are found. A row with a NULL part has no value.
 
-    columns: an empty name for an expression. parts: all as SQL. condition: SQL for the rows that have a value at all.
-    reads: the folded names of the columns on which the value depends. is_collated: whether a part may have a collation.
+    `parts` has their SQL, and `columns` their names, with "" for an expression. `condition` is the predicate of a
+    partial key. `reads` has the folded names of the columns that the value depends on. `is_collated` means that a part
+    may have a collation.
     """
 
     table: Table
@@ -63,7 +63,7 @@ class Key:
 
     @cached_property
     def texts(self) -> tuple[str, ...]:
-        """SQL for the texts of a row's value, which are NULL where the condition does not hold."""
+        """Return SQL for each part as a string, which is NULL in rows that fail the key's condition."""
         texts = (self.text_of(at, part) for at, part in enumerate(self.parts))
         return tuple(
             f"CASE WHEN {self.condition} THEN {text} END" if self.condition else text for text in texts
@@ -71,33 +71,33 @@ class Key:
 
     @cached_property
     def present(self) -> str:
-        """The condition for rows that have a value."""
+        """Return the SQL condition for the rows that have a key value."""
         known = [f"{part} IS NOT NULL" for part in self.parts]
         return " AND ".join([*known, self.condition] if self.condition else known)
 
     def text_of(self, at: int, value: str) -> str:
-        """SQL for the text of a part. value: SQL of its type."""
+        """Return SQL that converts `value`, an expression of the type of part `at`, to its canonical string."""
         kind = self.types[at]
         if kind in ("FLOAT", "DOUBLE"):
             special = f"WHEN {value} = 0 THEN '0.0' WHEN system.main.isnan({value}) THEN 'nan'"
             return f"CASE {special} ELSE CAST({value} AS VARCHAR) END"
-        if kind == "TIMESTAMP WITH TIME ZONE":  # Whatever zone the session has.
+        if kind == "TIMESTAMP WITH TIME ZONE":  # Use UTC, regardless of the session's time zone.
             utc = f"CAST(system.main.make_timestamp(system.main.epoch_us({value})) AS VARCHAR) || '+00'"
             return f"CASE WHEN system.main.isfinite({value}) THEN {utc} ELSE CAST({value} AS VARCHAR) END"
         return f"CAST({self.exactly(at, value)} AS VARCHAR)"
 
     def exactly(self, at: int, value: str) -> str:
-        """SQL for a part without its collation: DuckDB's keys go by bytes. value: SQL of its type."""
+        """Return SQL for a value of part `at` without its collation, since DuckDB compares keys bytewise."""
         is_collated = self.is_collated and self.types[at] == "VARCHAR"
         return f"system.main.decode(system.main.encode({value}))" if is_collated else value
 
     @cached_property
     def compared(self) -> tuple[str, ...]:
-        """Its parts, `exactly`."""
+        """Return SQL for all parts without their collations."""
         return tuple(self.exactly(at, part) for at, part in enumerate(self.parts))
 
     def value_of(self, given: Sequence[Any]) -> Value | None:
-        """The value that these of Python's are for the parts; None if that is not certain."""
+        """Convert Python values for the parts to a key value, or return None if the result is uncertain."""
         texts: list[str] = []
         for one, kind in zip(given, self.types, strict=True):
             typed = (
@@ -113,12 +113,12 @@ class Key:
         return tuple(texts)
 
     def values_of(self, rows: Iterable[Sequence[Any]] | None) -> list[Value] | None:
-        """`value_of` for each; None if one is not certain."""
+        """Apply `value_of` to each row. Return None if any result is uncertain."""
         found = [None] if rows is None else [self.value_of(row) for row in rows]
         return None if None in found else [value for value in found if value is not None]
 
     def among(self, values: Collection[Value], parameters: list[object]) -> str:
-        """The condition for rows that have one of these values. parameters: gets what it takes."""
+        """Return the SQL condition for rows that have one of these values, and append its arguments to `parameters`."""
         marks: list[dict[str, str]] = []
         for at in range(len(self.parts)):
             marks.append({})
@@ -134,13 +134,13 @@ class Key:
         return " AND ".join([*terms, self.condition] if self.condition else terms)
 
     def read(self, at: int, text: str) -> str:
-        """SQL for the value of a part. text: SQL for its text."""
+        """Return SQL that casts the string expression `text` back to the type of part `at`."""
         return f"CAST({text} AS {'VARCHAR' if self.types[at].startswith('ENUM(') else self.types[at]})"
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Unique:
-    """A unique key, and its values."""
+    """This pairs the definition of a unique key with the `Key` that computes its values."""
 
     definition: UniqueKey
     key: Key
@@ -148,9 +148,9 @@ class Unique:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Link:
-    """A foreign key, and the values at its two ends. Their parts are in the order of the parent's names.
+    """This is a foreign key with a `Key` for each side. The parts are sorted by the parent's column names.
 
-    by_value: whether values of the two ends are equal just if their texts are.
+    `by_value` means that values of the two sides are equal exactly if their strings are.
     """
 
     definition: ForeignKey
@@ -160,21 +160,21 @@ class Link:
 
     @property
     def acts_on_delete(self) -> bool:
-        """Whether rows that refer to one that is deleted are changed."""
+        """Return whether deleting a parent row updates or deletes its child rows."""
         return self.definition.on_delete in _ACTIONS
 
     @property
     def acts_on_update(self) -> bool:
-        """Whether rows that refer to one that gets another key are changed."""
+        """Return whether updating a parent's key updates its child rows."""
         return self.definition.on_update in _ACTIONS
 
 
 @dataclass(frozen=True, slots=True)
 class RowChange:
-    """What a statement does to the rows of a table.
+    """This summarizes what a statement does to the rows of a table.
 
-    sets: the folded names of the columns that it may change in rows that are there; None for all. renews: whether these
-    may be unique. empties: whether it is a TRUNCATE, for which foreign keys change no other table.
+    `sets` has the folded names of the columns that it may update, or is None for all. `renews` means that these may
+    include unique columns. `empties` marks a TRUNCATE, which fires no foreign key actions.
     """
 
     inserts: bool = False
@@ -185,11 +185,11 @@ class RowChange:
 
     @property
     def only_inserts(self) -> bool:
-        """Whether it leaves the rows that are there as they are."""
+        """Return whether the statement leaves all existing rows unchanged."""
         return not self.deletes and self.sets is not None and not self.sets
 
     def may_set(self, key: Key) -> bool:
-        """Whether it may change the value of a key in a row that is there, or move the row to another shard."""
+        """Return whether the statement may change a key in an existing row, or move the row to another shard."""
         if self.sets is None:
             return True
         return not self.sets.isdisjoint(key.reads) or any(
@@ -199,28 +199,28 @@ class RowChange:
 
 @dataclass(frozen=True, slots=True)
 class TableKeys:
-    """Keys that are about a table. parents: by which it refers to tables. children: by which tables refer to it."""
+    """These are a table's global unique keys, its foreign keys (`parents`), and those that reference it (`children`).
+    """
 
     uniques: tuple[Unique, ...] = ()
     parents: tuple[Link, ...] = ()
     children: tuple[Link, ...] = ()
 
     def __bool__(self) -> bool:
-        """Whether there are any."""
         return bool(self.uniques or self.parents or self.children)
 
     @property
     def keys(self) -> list[Key]:
-        """Their values in this table."""
+        """Return the `Key` that each of these constraints has in this table."""
         own = [one.key for one in self.uniques] + [one.child for one in self.parents]
         return own + [one.parent for one in self.children]
 
     def unique(self, definition: UniqueKey) -> Unique:
-        """One of its unique keys."""
+        """Return the table's unique key with this definition's name."""
         return next(one for one in self.uniques if one.definition.name == definition.name)
 
     def broken_by(self, change: RowChange) -> TableKeys:
-        """Those that a change can break."""
+        """Return the constraints that a write can violate."""
         return TableKeys(
             tuple(one for one in self.uniques if change.inserts or change.may_set(one.key)),
             tuple(one for one in self.parents if change.inserts or change.may_set(one.child)),
@@ -236,14 +236,14 @@ _NONE = TableKeys()
 
 
 class KeptKeys:
-    """Those of a database, worked out when they are first needed. Safe for threads."""
+    """This class computes the `TableKeys` of a database's tables on first use, and caches them. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._known: tuple[Mapping[tuple[str, str], Table], dict[tuple[str, str], TableKeys]] = ({}, {})
 
     def of(self, table: Table) -> TableKeys:
-        """Those about a table of the catalog in force. Raises errors.Error if DuckDB cannot be asked for types."""
+        """Return the keys of a table in the current catalog. Raises errors.Error if DuckDB cannot provide the types."""
         catalog = self._gateway.placed
         tables, known = self._known
         if tables is not catalog.tables:
@@ -253,7 +253,7 @@ class KeptKeys:
         if found is None:
             table = (
                 catalog.tables.get(table.key, table) if table.is_distributed else table
-            )  # Its DDL takes no lock here.
+            )  # DDL on a distributed table takes no lock here.
             uniques = tuple(unique_of(self._gateway, table, key) for key in table.global_keys)
             parents = tuple(
                 link_of(self._gateway, table, key, catalog.tables[key.parent_key])
@@ -272,7 +272,7 @@ class KeptKeys:
 def unique_of(
     gateway: Gateway, table: Table, key: UniqueKey, connection: duck.Connection | None = None
 ) -> Unique:
-    """A unique key of a table. connection: one that sees the table, if it is being altered. Raises errors.Error."""
+    """Bind a unique key. If the table is being altered, `connection` must see it. Raises errors.Error."""
     if not (key.expressions or key.condition):
         return Unique(key, key_of(gateway, table, key.columns))
     with gateway.asking(about_rows=False) as own:
@@ -286,7 +286,7 @@ def unique_of(
 
 
 def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> Link:
-    """A foreign key between two tables. Raises errors.Error."""
+    """Bind a foreign key to its child and parent tables. Raises errors.Error."""
     pairs = sorted(zip(key.parent_columns, key.columns, strict=True))
     theirs = key_of(gateway, parent, [name for name, _ in pairs])
     own = key_of(gateway, child, [name for _, name in pairs])
@@ -294,7 +294,8 @@ def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> L
         one == other or {one, other} <= INTEGER_TYPES
         for one, other in zip(own.types, theirs.types, strict=True)
     )
-    if own.types != theirs.types:  # So that neither end is asked for a number that its type cannot hold.
+    # Widen them, so that neither side is searched for a number that overflows its type.
+    if own.types != theirs.types:
         wide = tuple(
             "HUGEINT" if one != other and {one, other} <= INTEGER_TYPES else other
             for one, other in zip(own.types, theirs.types, strict=True)
@@ -304,7 +305,7 @@ def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> L
 
 
 def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
-    """Columns of a table as a key. Raises errors.Error."""
+    """Return a `Key` for these columns of a table. Raises errors.Error."""
     known = {column.name.lower(): column.type for column in table.columns}
     for name in columns:
         if name.lower() not in known:
@@ -326,20 +327,20 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
 
 
 def shard_key_of(table: Table) -> Key:
-    """The shard key of a table, which has no collation and is not generated."""
+    """Return a `Key` for a table's shard key, which has no collation and is not generated."""
     names, types = table.shard_key, tuple(column.type for column in table.strategy.key)
     reads = frozenset(map(str.lower, names))
     return Key(table, names, tuple(map(quote_identifier, names)), types, "", reads, is_collated=False)
 
 
 def columns_in(table: Table, key: UniqueKey) -> set[str]:
-    """The folded names of the columns that a unique key may name."""
+    """Return the folded names of the columns that a unique key may reference."""
     words = {name for text in (*key.parts, key.condition) for name in identifiers(text)}
     return words & {column.name.lower() for column in table.columns}
 
 
 def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[str]:
-    """These, folded; all columns if one of them is generated."""
+    """Return the folded names of these columns, or of all columns if one of them is generated."""
     names = frozenset(name.lower() for name in columns)
     with gateway.asking(about_rows=False) as connection:
         _, generated = defaults_and_generated(connection, defining_table(table))
@@ -349,5 +350,5 @@ def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[
 
 
 def _placed(gateway: Gateway, table: Table) -> Table:
-    """DDL knows a distributed table without its placements."""
+    """Return a table with its placements, which DDL omits for a distributed table."""
     return table if table.placements else gateway.placed.tables[table.key]

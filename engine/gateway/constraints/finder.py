@@ -1,7 +1,7 @@
-"""Searches for the values of keys, in what is committed now and what the transaction has written.
+"""This module searches for key values in the latest committed rows and the transaction's own writes.
 
-At REPEATABLE READ they see the transaction's snapshot; its locks report what that does not show.
-Leaves to others: locks that make the answer last (`checks.py`).
+At REPEATABLE READ, searches see the transaction's snapshot, and its locks detect what that snapshot misses. `checks.py`
+takes the locks that keep a result valid.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ if TYPE_CHECKING:
 
 
 class Finder:
-    """For one session. Used by its thread.
+    """A `Finder` searches on behalf of one session. Only the session's thread uses it.
 
-    altering: by shard of the database, the writers of a definition that is not committed; they are asked for all.
+    `altering` has the writers of uncommitted DDL by database shard. All searches of those shards go through them.
     """
 
     def __init__(
@@ -57,9 +57,9 @@ class Finder:
         *,
         only_new: bool = False,
     ) -> Counter[Value]:
-        """How many rows have each of some values. Raises errors.Error.
+        """Count the rows that have each of these values. Raises errors.Error.
 
-        shards: where they may be, if that is known. only_new: whether only rows that the transaction has added count.
+        `shards` limits the search, if their location is known. `only_new` counts only the transaction's inserts.
         """
         if not values or shards == set():
             return Counter()
@@ -74,7 +74,7 @@ class Finder:
         )
 
     def has_all(self, key: Key, values: Collection[Value]) -> bool:
-        """Whether a unique key has these values, which nobody can take away. Raises errors.Error."""
+        """Return whether a unique key has all these values, which are locked against removal. Raises errors.Error."""
         parameters: list[object] = []
         queries = asking(shards_of(key, values), "1", key.among(values, parameters))
         # No flush is needed to find them: a write that removes a referenced value never waits in a memtable.
@@ -93,7 +93,7 @@ class Finder:
         shards: Collection[int],
         after: Mark | None = None,
     ) -> Counter[Value]:
-        """How many rows of these shards have each value, of those for which a condition holds."""
+        """Count the rows per key value, among the rows of these shards that satisfy a condition."""
         select = f"{', '.join(key.texts)}, count(*)"
         found: Counter[Value] = Counter()
         for *value, rows in self.rows(
@@ -103,30 +103,30 @@ class Finder:
         return found
 
     def participant(self, table: Table) -> Participant:
-        """That of a table."""
+        """Return the participant that stores a table."""
         return participant_of(self.gateway, self._connections, table, self._altering)
 
     def rows(self, table: Table, scans: Scans, parameters: Parameters = None) -> list[Row]:
-        """The rows of these scans, which take the same parameters. Raises errors.Error."""
+        """Return the rows of these scans, which share their parameters. Raises errors.Error."""
         return self.participant(table).scan(table, scans, parameters)
 
     def written(self, table: Table) -> Sequence[int]:
-        """The shards of a table that the transaction may have changed."""
+        """Return the shards of a table that the transaction may have written."""
         return self.participant(table).written(table)
 
     def numbers(self, table: Table, shard: int, scan: Scan) -> NDArray[np.uint64]:
-        """What a scan of one shard gives in its one column, a UBIGINT. Raises errors.Error."""
+        """Return the single UBIGINT column of one shard's scan as an array. Raises errors.Error."""
         return numbers_of(self.participant(table).stream(table, shard, scan))
 
     @contextmanager
     def gathering(self) -> Iterator[Gathering]:
-        """A place for one query over many rows of several shards."""
+        """Yield a workspace for a query over many rows of several shards."""
         with self.gateway.asking(about_rows=False) as connection:
             yield Gathering(self, connection)
 
 
 class Gathering:
-    """A connection of its own, to which rows are brought that only writers see; they go when it is closed."""
+    """This is a dedicated connection that receives copies of the rows that only writers see, until it is closed."""
 
     def __init__(self, finder: Finder, connection: duck.Connection) -> None:
         self._finder = finder
@@ -134,39 +134,39 @@ class Gathering:
         self._numbers = count(1)
 
     def relation(self, table: Table, scans: Scans, *, is_kept: bool = False) -> str:
-        """SQL for the rows of these scans. is_kept: as they are now, not when it is read. Raises errors.Error."""
+        """Return a relation with the rows of these scans. `is_kept` materializes them now. Raises errors.Error."""
         name = f"temp.rows_{next(self._numbers)}"
         return self._finder.participant(table).gather(table, scans, self._connection, name, copies=is_kept)
 
     def rows(self, query: str) -> list[tuple[Any, ...]]:
-        """Those of a query over relations. Raises errors.Error."""
+        """Run a query over such relations, and return its rows. Raises errors.Error."""
         return duck.rows(self._connection, query)
 
 
 def asking(shards: Collection[int], select: str, condition: str, after: Mark | None = None) -> Scans:
-    """The same scan of several shards."""
+    """Return the same scan for each of several shards."""
     return dict.fromkeys(shards, Scan(select, condition, after))
 
 
 def numbers_of(batches: Iterable[pa.RecordBatch]) -> NDArray[np.uint64]:
-    """The one column of these batches."""
+    """Concatenate the single column of these batches into an array."""
     import numpy as np
 
     return np.concatenate([np.empty(0, np.uint64), *(batch.column(0).to_numpy() for batch in batches)])
 
 
 def numbered(expressions: Sequence[str]) -> str:
-    """A select list that calls them `v0`, `v1` and so on."""
+    """Return a select list that names the expressions `v0`, `v1` and so on."""
     return ", ".join(f"{expression} AS v{at}" for at, expression in enumerate(expressions))
 
 
 def all_shards(table: Table) -> range:
-    """Their numbers in the table."""
+    """Return the indexes of all shards of a table."""
     return range(len(table.placements))
 
 
 def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
-    """The shards that can have these values, or for None any: all, unless the shard key is among the parts."""
+    """Return the shards that can have these values: all for None, or if the key does not contain the shard key."""
     table, names = key.table, [name.lower() for name in key.columns]
     if values is None or not table.shard_key or not all(name.lower() in names for name in table.shard_key):
         return all_shards(table)

@@ -1,7 +1,7 @@
-"""Which shards may have a value of a global key, according to their key maps and memtables.
+"""This module finds the shards that may have a value of a global key, from their key maps and memtables.
 
-A shard that is not returned has no committed row with the value. A distributed table has no maps in this process.
-All functions raise errors.Error.
+A shard that is not returned has no committed row with the value. A distributed table has no maps in this process. All
+functions raise errors.Error.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Located:
-    """The shards that may have some values. still_holds: returns whether no other shard has changed since."""
+    """These shards may have the values. `still_holds` returns whether all other shards are still unchanged."""
 
     shards: set[int]
     still_holds: Callable[[], bool]
@@ -81,7 +81,7 @@ def _has_live_row(shard: KeyMaps, maps: TableMaps, key: MappedKey, hashes: Words
 
 
 def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Sequence[Any]]) -> Located | None:
-    """Return `shards_with` for a reader, which has no locks, and whose values are Python's."""
+    """Run `shards_with` on Python values for a reader, which holds no locks. Return None if the shards are unknown."""
     if gateway.catalog.tables.get(table.key) is not table:
         return None
     unique, changes = gateway.shared(KeptKeys).of(table).unique(key), gateway.versions.changes

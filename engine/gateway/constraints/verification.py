@@ -1,7 +1,7 @@
-"""The queries with which CHECK TABLE verifies a table's keys against its rows.
+"""This module builds the queries with which CHECK TABLE verifies a table's keys against its rows.
 
-Each is an ordinary query of the user's tables, so it reads one snapshot and works on distributed tables.
-None relies on what it verifies: values are compared across all shards and without any index.
+Each is an ordinary query of the user's tables, so it reads one snapshot and works on distributed tables. No query
+relies on what it verifies: values are compared across all shards and without any index.
 """
 
 from __future__ import annotations
@@ -18,9 +18,9 @@ from .finder import numbered
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """A query that verifies one constraint. It returns the number of rows that violate it, and one of their values.
+    """This query verifies one constraint of `table`. It returns the number of violating rows, and one such value.
 
-    table: the one that has the constraint. parts: the columns or expressions of that value, as they are shown.
+    `parts` lists the columns or expressions of that value for display.
     """
 
     table: Table
@@ -31,7 +31,7 @@ class Verification:
 
 
 def verifications(gateway: Gateway, table: Table) -> list[Verification]:
-    """Return those of a table's unique keys, and of the foreign keys from it and to it. Raises errors.Error."""
+    """Return the verifications of a table's unique keys and of the foreign keys from and to it. Raises errors.Error."""
     catalog = gateway.placed
     keys = [*keys_on_shards(gateway, table), *table.global_keys]
     with gateway.asking(about_rows=False) as connection:

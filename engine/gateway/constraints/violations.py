@@ -1,7 +1,7 @@
-"""Which constraint a row would violate, told from DuckDB's message, which seldom names it.
+"""This module infers the violated constraint from DuckDB's error message, which seldom names it.
 
-Promises: names are those of PostgreSQL, or the user's own; what is not certain is left out.
-Leaves to others: keys that duckraft keeps, whose errors say it themselves (`checks.py`).
+It reports the user's name for a constraint, or else PostgreSQL's default name, and omits whatever is uncertain. The
+errors for keys that duckraft enforces already name their constraint (`checks.py`).
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ _DUPLICATE_OF_ANY = re.compile(r'PRIMARY KEY or UNIQUE constraint violation: dup
 
 
 def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
-    """Have an error of a statement say what was violated, as far as that can be known. Raises nothing new."""
+    """Add the violated table and constraint to a statement's error, as far as they are known. Raises no new error."""
     texts = [sql, *(sql[one.start : one.end] for one in changes_within(sql))]
     found = (gateway.find_table(name) for name in map(name_of_target, texts) if name is not None)
     tables = list({table.key: table for table in found if table is not None}.values())
     if (null := _NOT_NULL.match(error.message)) is not None and len(tables) == 1:
-        name = significant(null[1])[0].identifier  # DuckDB quotes it where SQL must.
+        name = significant(null[1])[0].identifier  # DuckDB quotes the name where SQL requires it.
         error.violated = Violated(tables[0].schema, tables[0].name, column=name)
         return
     with gateway.asking(about_rows=False) as connection:
@@ -54,14 +54,14 @@ def _detail(key: Constraint, message: str) -> str | None:
 
 
 def _pairs(key: Constraint, listed: str) -> re.Match[str] | None:
-    """Matches DuckDB's `name: value, …` against a key. The groups are the names and values in turn."""
+    """Match DuckDB's `name: value, …` against a key. The groups alternate between names and values."""
     return re.fullmatch(
         ", ".join(f"({re.escape(name) or '.*?'}): (.*)" for name in key.columns), listed, re.DOTALL
     )
 
 
 def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Constraint]:
-    """Returns the constraints of a table that a message can be about."""
+    """Return the constraints of a table that an error message may refer to."""
     constraints = constraints_of(connection, table) + [
         Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))
         for index in indexes_of(connection, table)
@@ -71,7 +71,7 @@ def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Co
         return [one for one in constraints if one.kind == "CHECK" and one.text == found[1]]
     if (found := _DUPLICATE.match(message)) is not None:
         fitting = [one for one in constraints if one.kind == found[2].upper() and _pairs(one, found[1])]
-        fitting = [one for one in fitting if all(one.columns)] or fitting  # Else an index of expressions.
+        fitting = [one for one in fitting if all(one.columns)] or fitting  # Fall back to expression indexes.
         # A value may look like the names of further columns.
         return [one for one in fitting if len(one.columns) == max(len(other.columns) for other in fitting)]
     if (found := _DUPLICATE_OF_ANY.match(message)) is not None:
@@ -81,7 +81,7 @@ def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Co
 
 
 def _may_have(connection: duck.Connection, table: Table, key: Constraint, value: str) -> bool:
-    """Whether a key may have this value, by its type."""
+    """Return whether a key's types allow this value."""
     types = [column.type for column in table.columns if column.name in key.columns]
     if len(types) != 1:
         return "," in value

@@ -1,8 +1,8 @@
-"""Loads into a local table that lock their keys instead of the table, so that producers do not wait for each other.
+"""This module lets loads into a local table lock their keys instead of the table, so producers run concurrently.
 
-A batch locks all its keys at once, or none. If it is small, has only new keys and can be checked here, it then
-joins the transaction's write sets, and reaches DuckDB with the next flush of the memtables. In any doubt DuckDB writes
-it, and the usual checks raise the error. A bulk insert locks its keys after it has written its rows, which no other
+A batch locks all its keys at once, or none. If it is small, has only new keys and can be checked here, it then joins
+the transaction's write sets, and reaches DuckDB with the next flush of the memtables. In any doubt DuckDB writes it,
+and the usual checks raise the error. A bulk insert locks its keys after it has written its rows, which no other
 transaction can see until then.
 """
 
@@ -45,13 +45,13 @@ if TYPE_CHECKING:
     from ..gateway import Gateway
 
 MOST_LOCKED_ROWS = 1 << 23
-"""Beyond so many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
+"""Beyond this many rows, whose hashes take 128 MB, a transaction's batches lock their table."""
 
 
 class LocalBatch:
-    """One such load. Its transaction holds intention locks on the table. All methods raise errors.Error.
+    """This is one load, whose transaction holds intention locks on the table. All methods raise errors.Error.
 
-    write: inserts its rows without looking for conflicts. upsert: the statement that it really is, if that does.
+    `write` inserts the rows without resolving conflicts. `upsert` is the actual statement if the load is an upsert.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class LocalBatch:
         self._is_locked = False
 
     def note(self, batch: pa.RecordBatch) -> pa.RecordBatch:
-        """Take the keys of rows whose last column is their shard, and pass the rows on."""
+        """Record the keys of a batch whose last column is the shard number, and return the batch."""
         if not (self._types or self._unique) or self._rows > MOST_LOCKED_ROWS:
             return batch
         connect = self._transactions.shared.stores[self._table.homes[0]].key_maps.connect
@@ -93,7 +93,7 @@ class LocalBatch:
         return batch
 
     def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
-        """Take the keys of the rows in a table. shard: its column with their shard."""
+        """Record the keys of the rows in a staging table, whose column `shard` has the shard number."""
         self._take_selected(
             duck.arrow_stream(
                 connection, f"SELECT {self._select(shard)} FROM {stage}", None, duck.ROW_GROUP_ROWS
@@ -133,7 +133,7 @@ class LocalBatch:
         return True
 
     def lock(self, *, refreshes: bool) -> None:
-        """Lock the keys that were noted. refreshes: whether the writers must then see what others have committed."""
+        """Lock the recorded keys. With `refreshes`, the writers then see the latest commits."""
         own, table, transaction = self._transactions, self._table, self._transactions.open()
         self._is_locked = True
         for shard in range(len(table.placements)):
@@ -182,7 +182,7 @@ class LocalBatch:
         for delta in deltas:
             if (memtable := self._transactions.shared.stores[delta.placements[0]].memtable).is_full:
                 memtable.flush()
-        self._gateway.sequences.settle()  # The commit of a write set does not.
+        self._gateway.sequences.settle()  # The commit of a write set does not reserve sequence values.
         names = tuple(map(quote_identifier, table.shard_key))
         for shard in {shard for shard, _ in pieces}:
             sql = self._write.sql(shard, ROWS_NAME)
@@ -231,7 +231,7 @@ class LocalBatch:
         )
 
     def accept(self) -> None:
-        """Note that DuckDB has run the upsert. If it comes again with only new keys, it is a plain insert."""
+        """Record that DuckDB has run the upsert. If it recurs with only new keys, it can run as a plain insert."""
         if self._is_upsert and (facts := self._gateway.shared(_BufferedTables).of(self._table)) is not None:
             facts.upsert = self._upsert
 
@@ -248,7 +248,7 @@ class LocalBatch:
         )
 
     def check(self, counts: dict[int, int]) -> None:
-        """Check the keys of so many rows by shard, whose writers may be older than their locks."""
+        """Check the keys of the written rows, given their count per shard. The writers may predate the locks."""
         if not self._is_locked:
             self.lock(refreshes=False)
         own, table, transaction = self._transactions, self._table, self._transactions.open()
@@ -267,7 +267,7 @@ def _copied(rows: pa.RecordBatch) -> pa.RecordBatch:
 
 @dataclass(slots=True)
 class _Buffered:
-    """required, defaulted: a table's columns that are NOT NULL, or have a default. upsert: the last that has run."""
+    """This has a table's NOT NULL columns (`required`), its columns with defaults, and its last accepted upsert."""
 
     required: list[str]
     defaulted: set[str]
@@ -275,7 +275,7 @@ class _Buffered:
 
 
 class _BufferedTables:
-    """The tables that have no constraint which only DuckDB can check."""
+    """This caches which tables can be buffered, because they have no constraint that only DuckDB can check."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway

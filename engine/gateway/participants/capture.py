@@ -1,7 +1,8 @@
-"""Change capture for statements that DuckDB runs (`catalog/capture.py`); `executor/dml/point` has that of the others.
+"""This module captures the changes of statements that DuckDB runs (see `catalog/capture.py`).
 
-Promises: captured rows are a part of the transaction that wrote them, and are logged as values. Appending to a delta
-table takes no lock, so writers never wait for each other or for a compaction because of a view.
+`executor/dml/point` captures those of point statements. Captured rows are part of the transaction that wrote them, and
+are logged as values. Appending to a delta table takes no lock, so a view never makes writers wait for each other or for
+a compaction.
 """
 
 from __future__ import annotations
@@ -33,14 +34,14 @@ _OVERLAPPED_BYTES = 256 << 10
 
 
 class Captures:
-    """Those of a database's tables: `gateway.shared(Captures)`. Safe for threads."""
+    """This thread-safe cache has the `Capture` of each table of a database. Use `gateway.shared(Captures)`."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._known: tuple[object, dict[tuple[str, str], Capture | None]] = (None, {})
 
     def of(self, table: Table) -> Capture | None:
-        """As `capture_of`, in the catalog in force."""
+        """Return the cached result of `capture_of` for the current catalog."""
         catalog, (seen, known) = self._gateway.catalog, self._known
         if seen is not catalog:
             self._known = _, known = catalog, {}
@@ -50,7 +51,7 @@ class Captures:
 
 
 class ShardCapture:
-    """That of one statement on one shard. It is made before the statement writes. All methods raise errors.Error."""
+    """This captures one statement on one shard, and must exist before it writes. All methods raise errors.Error."""
 
     def __init__(self, gateway: Gateway, table: Table, capture: Capture, writer: ShardWriter) -> None:
         self._table = table
@@ -65,7 +66,7 @@ class ShardCapture:
 
     @staticmethod
     def finish(captures: Sequence[ShardCapture], transactions: SessionTransactions) -> None:
-        """Pass on what a statement has changed on some shards of one table. Only the session's thread may call this."""
+        """Send a statement's changes to one table to the WAL and the delta tables, from the session's thread only."""
         for one in captures:
             for chunk in one._chunks(one._streamed) if one._streamed else ():
                 one._writer.record(Operation(CAPTURED, list(one._table.key), chunk))

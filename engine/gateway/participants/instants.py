@@ -1,7 +1,7 @@
-"""Values put for `now()` and its like, which are the same throughout a transaction and others in the next one.
+"""This module replaces `now()` and similar calls, which are constant only within a transaction, with literals.
 
-Promises: a text with the values in it does what the user's text would have done just now, whenever it runs; messages
-have their positions in the user's text.
+Whenever the rewritten SQL runs, it does what the user's SQL would have done at the time of the rewrite. Error positions
+refer to the user's text.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from ..composed import Composed, composed_of
 
 
 def with_values(connection: duck.Connection, text: str) -> Composed:
-    """The text with the values that these calls have in the connection's transaction. Raises errors.Error."""
+    """Replace such calls with their values in the connection's transaction. Raises errors.Error."""
     found = instants(text)
     if not found:
         return Composed(((text, 0),))

@@ -1,7 +1,7 @@
-"""The calls by which DML and constraints reach the shards of a table, wherever these are.
+"""This module defines the calls by which DML and constraints reach the shards of a table, wherever they are.
 
-Every call is a part of the session's open transaction, and raises errors.Error. Tables are those of `Gateway.placed`,
-and a shard is an index into a table's placements.
+Every call is part of the session's open transaction, and raises errors.Error. Tables are those of `Gateway.placed`, and
+a shard is an index into a table's placements.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ if TYPE_CHECKING:
 
 SHARD = '"duckraft shard"'
 ROW = '"duckraft row"'
-"""The columns that `Participant.numbered` adds: the shard of a row, and a number that no other row there has."""
+"""`Participant.numbered` adds these columns: a row's shard, and a row number that is unique in that shard."""
 
 Mark: TypeAlias = tuple[int, ...]
-"""A point in the inserts of a transaction into one shard. The empty mark is the start of the transaction."""
+"""A mark is a position in a transaction's inserts into one shard. The empty mark is the transaction's start."""
 
 Loader: TypeAlias = Callable[[int, "pa.Schema", Iterator["pa.RecordBatch"]], int]
-"""Writes a stream of rows to a shard, and returns how many it has written. Each shard may have its own thread."""
+"""A loader writes a stream of rows to a shard, and returns their count. Each shard may have its own thread."""
 
 ValueWait: TypeAlias = Literal["wait", "skip", "pass"]
 """`pass` waits like `wait`, but does not keep the lock."""
@@ -42,10 +42,10 @@ ValueWait: TypeAlias = Literal["wait", "skip", "pass"]
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """A query of one shard. after: restricts it to the rows that the transaction has inserted since.
+    """A `Scan` is a query of one shard. `after` restricts it to the transaction's inserts since that mark.
 
-    The condition may end in GROUP BY or LIMIT. A shard may apply these, and aggregates, to several parts of itself.
-    `after` has no effect on a table with a column named rowid.
+    The condition may end in GROUP BY or LIMIT. A shard may apply these, and aggregates, to each of its parts
+    separately. `after` has no effect on a table with a column named rowid.
     """
 
     select: str
@@ -54,17 +54,19 @@ class Scan:
 
 
 Scans: TypeAlias = Mapping[int, Scan]
-"""By shard. All have the same columns."""
+"""This maps shards to scans, all of which have the same columns."""
 
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """A deterministic statement that is fed with rows of the coordinator.
+    """A `Write` is a deterministic statement whose input rows come from the coordinator.
 
-    sql: its text without RETURNING, for a shard and the relation that has the rows. returning: that clause, or empty.
-    is_whole: all rows of a shard must go into one statement, since later ones would see the effect of earlier ones.
-    is_checked_later: the caller of `loader` checks the local keys itself. is_serial: it has all rows, and loads one
-    shard after the other, in the order of their locks, if there can be other writers.
+    - `sql` returns its text without RETURNING, given a shard and the relation with the input rows.
+    - `returning` is the RETURNING clause, or empty.
+    - `is_whole` requires one statement for all rows of a shard, since later ones would see the effect of earlier ones.
+    - `is_checked_later` means that the caller of `loader` checks the local keys itself.
+    - `is_serial` means that this caller has all rows, and loads the shards one by one in lock order if there can be
+      concurrent writers.
     """
 
     table: Table
@@ -78,37 +80,37 @@ class Write:
 
     @property
     def no_rows(self) -> str:
-        """An empty relation with the columns."""
+        """Return an empty relation with the input columns."""
         nulls = (f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in self.columns)
         return f"(SELECT {', '.join(nulls)} WHERE false)"
 
 
 class Participant(Protocol):
-    """Used by the thread of one session."""
+    """A `Participant` locks, writes and scans shards for one session, in that session's thread."""
 
     # Locks
 
     def writing(self, targets: Sequence[LockedRows]) -> AbstractContextManager[None]:
-        """Around a statement that may write these rows: they are locked before it reads or writes anything."""
+        """Wrap a statement that may write these rows, and lock them before it reads or writes anything."""
 
     def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
-        """Lock rows now, until the transaction ends. False if one was skipped."""
+        """Lock rows until the transaction ends. Return False if one was skipped."""
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
-        """Take back one `lock`, on which nothing depends."""
+        """Undo one call of `lock` that nothing depends on."""
 
     def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
-        """LOCK TABLE."""
+        """Lock a whole table, as LOCK TABLE does."""
 
     def lock_values(
         self, table: Table, shards: Collection[int], lock: ValueLock, wait: ValueWait = "wait"
     ) -> bool:
-        """Lock values of a constraint wherever these shards are stored. False if one was skipped."""
+        """Lock values of a constraint wherever these shards are stored. Return False if one was skipped."""
 
     # Writes
 
     def can_evaluate(self, sql: str) -> bool:
-        """Whether the shards know all functions that a text calls."""
+        """Return whether the shards have all functions that the SQL calls."""
 
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
@@ -122,70 +124,74 @@ class Participant(Protocol):
         """Do what `loader` would need the gateway connection for, before the load's query occupies that."""
 
     def loader(self, write: Write, chunk_bytes: int) -> AbstractContextManager[Loader]:
-        """Around a bulk load, which returns no rows. chunk_bytes: how much each shard may buffer."""
+        """Provide a `Loader` for a bulk load without RETURNING. Each shard may buffer `chunk_bytes`."""
 
     def placement(self, table: Table) -> str | None:
-        """Inside `writing`: the column that a load may add to its rows (`placed_rows.py`); None for local shards."""
+        """Return the column that a load may add to its rows (`placed_rows.py`), or None for local shards.
+
+        Call this inside `writing`.
+        """
 
     def with_rowid(self, table: Table, shard: int) -> str:
-        """For the text of a `Write`: a relation with the rows of the shard, whose `rowid` is their ROW."""
+        """Return a relation of a shard's rows whose `rowid` equals their `ROW`, for the SQL of a `Write`."""
 
     # Reads
 
     def numbered(self, table: Table, shards: Sequence[int]) -> str:
-        """A query, for `reading`, of the rows of these shards with SHARD, ROW and `rowid` before their columns."""
+        """Return a query, for `reading`, of these shards' rows with `SHARD`, `ROW` and `rowid` as leading columns."""
 
     def reading(
         self, query: Composed, parameters: Parameters, names: str
     ) -> AbstractContextManager[Composed]:
-        """A query of the target and any other tables, as the gateway connection can run it once inside the block.
+        """Provide a form of a query that the gateway connection can run once inside the block.
 
-        It sees one snapshot, with the transaction's own writes. names: a text that mentions the tables that it names.
+        It reads the target and any other tables from one snapshot, with the transaction's own writes. `names` is any
+        text that mentions the tables that it references.
         """
 
     def turn(self, table: Table) -> int:
-        """Where round robin continues for a table without a shard key, modulo its shards."""
+        """Return the next round-robin position of a table without a shard key, modulo its shard count."""
 
     def written(self, table: Table) -> Sequence[int]:
-        """The shards of a table that the transaction may have changed."""
+        """Return the shards of a table that the transaction may have written."""
 
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
-        """How far the inserts of the transaction have come in each shard."""
+        """Return the current position of the transaction's inserts in each shard."""
 
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
     ) -> list[Row]:
-        """The few rows of these queries, over what is committed now and what the transaction has written.
+        """Return the few rows of these scans, over the latest commits and the transaction's own writes.
 
-        At REPEATABLE READ they see its snapshot. flushes: False if recently inserted rows may be missed.
+        At REPEATABLE READ, they see its snapshot. With `flushes=False`, recently inserted rows may be missed.
         """
 
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
-        """As `scan`, for many rows."""
+        """Stream the rows of one scan as Arrow, for results that are too large for `scan`."""
 
     def gather(
         self, table: Table, scans: Scans, connection: duck.Connection, name: str, *, copies: bool
     ) -> str:
-        """As `stream`, as a relation of another connection, where it may create a temporary table of this name.
+        """Return the rows of these scans as a relation on another connection, perhaps in the temporary table `name`.
 
-        copies: whether the relation must keep the rows as they are now.
+        With `copies`, the relation must keep the rows as they are now.
         """
 
 
 class Remote(Participant, Protocol):
-    """The participant for distributed tables, which also fetches their rows for statements that write elsewhere."""
+    """This participant serves distributed tables, and fetches their rows for statements that write elsewhere."""
 
     def query(self, sql: str, parameters: Parameters) -> Result | None:
-        """Run a query on the primaries, inside the transaction; None if it reads no distributed table."""
+        """Run a query on the primaries, inside the transaction. Return None if it reads no distributed table."""
 
     def fetching(
         self, statement: Statement, parameters: Parameters, target: Table | None
     ) -> AbstractContextManager[tuple[Statement, Parameters]]:
-        """The statement as it runs inside the block, where the gateway connection has the remote rows that it needs."""
+        """Give the gateway connection the remote rows that a statement needs, and yield the statement to run."""
 
 
 def combined(verb: str, results: Iterable[Result]) -> Result:
-    """The result of a statement, from those of its parts. verb: the beginning of its tag."""
+    """Combine the results of a statement's parts into one. `verb` begins its command tag."""
     columns: Sequence[Column] = ()
     rows: list[Row] = []
     count = 0

@@ -1,9 +1,9 @@
-"""The participant for the shard files of this process.
+"""This module implements the participant for the shard files of this process.
 
-A write runs on the transaction's writer of its shard, and is recorded there for the WAL. Only a writer sees what it has
-changed, so a scan asks each written shard there, and all others in one query.
-Promises: what is recorded gives the same rows when it is replayed. A scan locks nothing, and restarts a writer only if
-others may have changed the scanned table on its shard.
+A write runs on the transaction's writer for its shard, which records it for the WAL so that replay produces the same
+rows. Only a writer sees its own changes, so a scan queries each written shard through its writer, and all other shards
+in one query. A scan takes no locks, and restarts a writer only if another transaction may have written the scanned
+table on its shard.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _SORT_SHARE = 16
 
 
 class LocalParticipant:
-    """Implements `Participant`. altering: by placement, the writers of uncommitted DDL, which scans must use."""
+    """This implements `Participant`. `altering` has the writers of uncommitted DDL by placement, which scans use."""
 
     def __init__(
         self,
@@ -99,7 +99,8 @@ class LocalParticipant:
 
     def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
         own = self._transactions
-        if not own.shared.is_standby():  # There it would keep the source's commits out, and not its DDL.
+        # On a standby, the lock would block the source's commits, but not its DDL.
+        if not own.shared.is_standby():
             for number in table.homes:
                 resource = rows_of(table, number)
                 own.shared.locks.acquire(
@@ -109,7 +110,7 @@ class LocalParticipant:
     def lock_values(
         self, table: Table, shards: Collection[int], lock: key_locks.ValueLock, wait: ValueWait = "wait"
     ) -> bool:
-        del table, shards  # All share one lock table.
+        del table, shards  # All local shards share one lock table.
         own = self._transactions
         if wait == "pass":
             key_locks.await_shared(own.shared.locks, own.open().id, lock, own.lock_timeout_s)
@@ -272,7 +273,7 @@ class LocalParticipant:
         return partial(Operation, sql, given, settings=self._settings(write.table, sql, given))
 
     def _settings(self, table: Table, sql: str, parameters: Parameters) -> Settings:
-        """The settings with which a statement is to be replayed."""
+        """Return the settings with which a statement must be replayed."""
         found = self._load_settings
         if found is None:
             found = self._connections.deviating(self._gateway.settings_version)
@@ -383,7 +384,7 @@ class LocalParticipant:
     def _parted(
         self, table: Table, scans: Scans, *, in_snapshot: bool, flushes: bool = True
     ) -> tuple[list[tuple[duck.Connection, str]], list[str]]:
-        """The queries that need a connection of the session, each with that; and those for any connection."""
+        """Split scans into queries that need a particular session connection, and queries that can run on any."""
         queries = {shard: _scan_sql(table, shard, scan) for shard, scan in scans.items()}
         homes, transaction = table.placements, self._transactions.current
         if self._altering is not None:
@@ -439,7 +440,7 @@ def _union(queries: Sequence[str]) -> str:
 
 
 def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Iterator[Rows]:
-    """Each batch as a chunk, or for None all as one."""
+    """Yield each batch as a chunk, or all batches as one chunk if `most_bytes` is None."""
     if most_bytes is not None:
         yield from (arrow_rows([compact(batch)]) for batch in batches)
     elif whole := [compact(batch) for batch in batches]:
@@ -447,13 +448,13 @@ def _chunked(batches: Iterator[pa.RecordBatch], most_bytes: int | None) -> Itera
 
 
 class _Chunks:
-    """Records the rows of a load as operations of at most `most_bytes`, or for None as one."""
+    """This class logs the rows of a load as operations of at most `most_bytes`, or as one operation for None."""
 
     def __init__(
         self, writer: ShardWriter, operation: Callable[[Rows], Operation], most_bytes: int | None
     ) -> None:
-        # A writer knows its connection, which knows the rows that it reads, which know these chunks: a cycle through
-        # C++ that Python could not free.
+        # A writer references its connection, which references its input rows, which reference this object. Python could
+        # not free that cycle, because it runs through C++.
         self._writer = weakref.proxy(writer)
         self._operation = operation
         self._most_bytes = most_bytes
@@ -461,7 +462,7 @@ class _Chunks:
         self._size = 0
 
     def add(self, batch: pa.RecordBatch) -> pa.RecordBatch:
-        """Take rows that are on their way to the shard, and pass them on."""
+        """Buffer a batch for the WAL on its way to the shard, and return it."""
         for part in [compact(batch)] if self._most_bytes is None else parts(compact(batch)):
             if self._most_bytes is not None and self._size + part.nbytes > self._most_bytes:
                 self.finish()
@@ -470,7 +471,7 @@ class _Chunks:
         return batch
 
     def finish(self) -> None:
-        """Record what is left."""
+        """Log the buffered rows as one operation."""
         if self._batches:
             operation = self._operation(arrow_rows(self._batches))
             self._batches, self._size = [], 0

@@ -1,8 +1,7 @@
-"""Rows for the log, also where only the open transaction of a connection sees them.
+"""This module serializes rows for the WAL, even if only one connection's open transaction can see them.
 
-What Arrow does not carry goes into the log as a DuckDB file, which another connection writes. That one does not see
-what an open transaction has made, and gets a copy.
-Promises and leaves to others: as `storage/rows.py`.
+Types that Arrow cannot carry are logged as a DuckDB file, which another connection writes. That connection cannot see
+uncommitted tables, so it gets a copy. The guarantees are those of `storage/rows.py`.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ from ..connections.transport import can_be_carried
 def logged_rows(
     connection: duck.Connection, query: str, types: Sequence[str], *, is_open: bool, whole: bool = False
 ) -> Iterator[Rows]:
-    """As `rows_of`. is_open: whether the connection is inside a transaction that may have made what the query reads."""
+    """Yield a query's rows like `rows_of`. `is_open` means that the query may read uncommitted data."""
     columns = described(connection, query) if is_open and not arrow_carries(types) else []
     if not columns or not can_be_carried(columns, {}):
         yield from rows_of(connection, query, types, whole=whole)

@@ -1,4 +1,4 @@
-"""Which participant has the shards of a table."""
+"""This module selects the participant that stores the shards of a table."""
 
 from __future__ import annotations
 
@@ -22,7 +22,10 @@ def participant_of(
     table: Table | None,
     altering: Mapping[int, ShardWriter] | None = None,
 ) -> Participant:
-    """That of a table in one session. table: None for a temporary one. altering: as `LocalParticipant` takes it."""
+    """Return a session's participant for a table, or for a temporary table if `table` is None.
+
+    `altering` is passed to `LocalParticipant`.
+    """
     if table is None or not table.is_distributed:
         if table is not None and connections.transactions.is_remote:
             connections.transactions.check_layout()

@@ -9,13 +9,13 @@ if TYPE_CHECKING:
     from ..services.sessions import Client
 
 NUMBERED = '"duckraft with rowid"'
-"""As a table function of a table's name: its rows, with `rowid` as their last column."""
+"""This table function takes a table's name, and returns its rows with `rowid` as the last column."""
 
 TABLE_FENCE, GLOBAL_FENCE = "duckraft table fence", "duckraft fence"
-"""Types that a fence creates and drops. Coordinators of earlier releases use the second, and lock no tables first."""
+"""A fence creates and drops these types. Coordinators of earlier releases use the second, without table locks."""
 
 
 def is_coordinator(gateway: Gateway, client: Client) -> bool:
-    """Whether a session may use these: that of a node in a group, which has neither roles nor groups of its own."""
+    """Return whether a session may use these names: a node's session in a group, which has no roles or subgroups."""
     is_trusted = bool(client.node) or client.protocol == "embedded"
     return is_trusted and not client.identity and gateway.groups is None

@@ -1,4 +1,4 @@
-"""Rows of a load whose shard inside their replication group was computed by the coordinator.
+"""This module lets the coordinator of a load compute each row's shard inside its replication group.
 
 Such rows have one extra column, the last, with the shard number. Its name is a digest of the expression that computed
 it, so a group that shards the table differently does not recognize it, and places the rows itself.
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from ...catalog.model import Table
 
 UNPLACED = "duckraft unplaced"
-"""The name of the extra column if its values do not count, because the group finds the shards faster than SQL could."""
+"""The extra column has this name if it is to be ignored, because the group finds the shards faster than SQL."""
 
 
 def shard_sql(table: Table) -> str:
-    """The expression for the shard number of a row; 0 for a table without a shard key."""
+    """Return the expression for a row's shard number, which is 0 for a table without a shard key."""
     keys = [quote_identifier(name) for name in table.shard_key]
     return table.strategy.shard_sql(keys) if keys else "0"
 
 
 def placement_sql(table: Table) -> str:
-    """The extra column for a group's own table, as an item of a select list."""
+    """Return the select list item that computes the extra column for a group's local table."""
     if hashed_in_arrow(table.strategy) and any(one.type == "UUID" for one in table.strategy.key):
         return f"CAST(0 AS USMALLINT) AS {quote_identifier(UNPLACED)}"
     return f"CAST({shard_sql(table)} AS USMALLINT) AS {quote_identifier(_column_name(table))}"
 
 
 def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
-    """Whether rows have exactly these columns of a table, followed by their shard numbers in it or UNPLACED."""
+    """Return whether rows have exactly these columns, followed by a valid shard number column or `UNPLACED`."""
     names: list[str] = schema.names
     if names[:-1] != list(columns):
         return False
@@ -47,6 +47,6 @@ def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
 
 
 def _column_name(table: Table) -> str:
-    import hashlib  # Late: OpenSSL comes with it.
+    import hashlib  # Imported lazily: it loads OpenSSL.
 
     return f"duckraft shard {hashlib.sha256(shard_sql(table).encode()).hexdigest()[:32]}"

@@ -1,8 +1,7 @@
-"""Which rows an operation of the log may take away or change, told before it runs.
+"""This module finds the rows that a WAL operation may update or delete, before the operation runs.
 
-Promises: never too few. Too many only cost time, since rows that stay as they were cancel out; so a form
-that is not understood may reach all rows.
-Leaves to others: running any of it (`row_changes.py`).
+It never misses a row. Extra rows only cost time, since unchanged rows cancel out, so an unrecognized statement is
+assumed to affect all rows. `row_changes.py` runs the resulting queries.
 """
 
 from __future__ import annotations
@@ -22,10 +21,10 @@ _VERBS = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE")
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """The rows of a table that an operation may change.
+    """This describes the existing rows of a table that an operation may change.
 
-    rows: what stands behind the FROM of a query for them; None if it only adds rows. prefix: the WITH that the query
-    needs before it. are_gone: it deletes all of them, and does nothing else.
+    `rows` is the SQL after FROM in a query for them, or None if the operation only inserts. `prefix` is the WITH clause
+    that the query needs. `are_gone` means that the operation deletes them all, and does nothing else.
     """
 
     rows: str | None
@@ -35,10 +34,10 @@ class Reach:
 
 @dataclass(frozen=True, slots=True)
 class Conflicts:
-    """What tells which rows of a table those of an upsert may meet.
+    """This has the information needed to find the rows that an upsert may conflict with.
 
-    keys: all that are unique on a shard. with_defaults: the folded names of those of their columns that have one.
-    trial: an empty table with the columns that an INSERT fills; None if a key is not made of these.
+    `keys` are the unique keys of a shard, and `with_defaults` the folded names of their columns that have defaults.
+    `trial` is an empty table with the insertable columns, or None if a key has any other part.
     """
 
     keys: Sequence[tuple[str, ...]]
@@ -47,7 +46,7 @@ class Conflicts:
 
 
 def verb_of(sql: str) -> str | None:
-    """What a statement does to rows; None for one that defines something."""
+    """Return the DML verb of a statement, or None for any other statement, such as DDL."""
     first = sql[:9].partition(" ")[0].upper()
     if first in _VERBS:
         return first
@@ -57,13 +56,13 @@ def verb_of(sql: str) -> str | None:
 
 
 def listed_rows(operation: Operation) -> int:
-    """How many rows an INSERT has that can be joined with others."""
+    """Return the number of rows in an INSERT operation that can be merged with others."""
     reader = Reader(operation.sql[operation.head :])
     return len(reader.listed(0, reader.end))
 
 
 def of_change(sql: str, table: str) -> Reach:
-    """That of an UPDATE, DELETE, MERGE or TRUNCATE. table: the full name of its target."""
+    """Return the rows that an UPDATE, DELETE, MERGE or TRUNCATE may affect. `table` is its qualified target."""
     parts = parse_change(sql)
     if parts is None or parts.using or any(one.match is Match.BY_SOURCE for one in parts.clauses):
         return everything(table)
@@ -77,13 +76,13 @@ def of_change(sql: str, table: str) -> Reach:
 
 
 def only_adds(sql: str) -> bool:
-    """Whether an INSERT leaves all rows as they are that were there."""
+    """Return whether an INSERT leaves all existing rows unchanged."""
     parts = parse_insert(sql)
     return parts is not None and (not parts.resolves or parts.ignores)
 
 
 def of_upsert(sql: str, table: str, conflicts: Conflicts) -> Reach:
-    """That of an INSERT which updates. Its rows get their types, and their places, by going into an empty table."""
+    """Return the rows that an upsert may update. Its input is cast and aligned by inserting it into an empty table."""
     parts = parse_insert(sql)
     if parts is None or parts.prefix or conflicts.trial is None or _may_default(parts, conflicts):
         return everything(table)
@@ -97,12 +96,12 @@ def of_upsert(sql: str, table: str, conflicts: Conflicts) -> Reach:
 
 
 def everything(table: str) -> Reach:
-    """All rows."""
+    """Return a `Reach` that covers all rows of a table."""
     return Reach(table)
 
 
 def _may_default(parts: InsertParts, conflicts: Conflicts) -> bool:
-    """Whether a key may get a default, which the empty table does not know."""
+    """Return whether a key column may get its default, which the empty table does not have."""
     if not conflicts.with_defaults:
         return False
     if parts.by_name or any(lexeme.upper == "DEFAULT" for lexeme in significant(parts.body)):

@@ -1,7 +1,8 @@
-"""Calls that a coordinator sends to a replication group, and how the group's local participant answers them.
+"""This module answers the calls that a coordinator sends to a replication group, using its local participant.
 
 Writes travel as SQL. These are the calls that SQL cannot express: locks without a write, and scans of the rows that a
 transaction has inserted. To the coordinator the group is one shard, so each call here covers all local shards.
+
 A request is a `node_requests.Call` with the name of the call, the table and the arguments, as one value.
 """
 
@@ -42,14 +43,14 @@ _Lock = tuple[str, tuple[str, str], str, Sequence[Value] | None]
 
 
 def encoded(*values: object) -> bytes:
-    """A request or an answer."""
+    """Serialize the values of a request or a response."""
     parts: list[bytes] = []
     write_value(parts, values)
     return b"".join(parts)
 
 
 def decoded(data: bytes) -> Any:
-    """The values that `encoded` was given."""
+    """Deserialize the output of `encoded`."""
     return read_value(data, 0)[0]
 
 
@@ -73,7 +74,7 @@ def answer(gateway: Gateway, connections: SessionConnections, request: bytes) ->
 
 
 class _Part:
-    """The group's part of a distributed table. Its public methods mirror those of `Participant`."""
+    """This is the group's part of a distributed table. Its public methods mirror those of `Participant`."""
 
     def __init__(self, gateway: Gateway, local: LocalParticipant, table: Table) -> None:
         self._gateway = gateway
@@ -97,7 +98,7 @@ class _Part:
         return self._local.lock_values(self._table, self._shards, own, wait)
 
     def definition(self) -> tuple[object, ...]:
-        """The columns with their types, the primary key, and the given name of each constraint with its text."""
+        """Return the columns with their types, the primary key, and each constraint's declared name and text."""
         table = self._table
         has_names = table.constraint_names or any(one.is_named for _, one in local_constraints(table))
         with self._gateway.asking(about_rows=False) as connection:
@@ -141,7 +142,7 @@ class _Part:
         }
 
     def _rows(self, keys: Sequence[Key] | None) -> list[LockedRows]:
-        """Each key with its local shard. A key that does not determine its shard stands for the whole table."""
+        """Pair each key with its local shard. A key that does not determine its shard stands for the whole table."""
         table, whole = self._table, LockedRows(self._table, self._table.homes)
         if keys is None:
             return [whole]

@@ -1,9 +1,10 @@
-"""The rows that operations add to one shard of a table and remove from it, inside a DuckDB transaction.
+"""This module computes the rows that operations add to and remove from one shard of a table, in a transaction.
 
-Before an operation runs, the rows that it may reach are copied. Afterwards these are read again, with all that the
-transaction has added since. DuckDB numbers the latter apart from all others, so neither step scans the table.
-Promises: no change is missed. Copies are temporary tables, which DuckDB spills when memory is short.
-Leaves to others: running the operations, and the transaction, whose rollback cleans up after an error.
+Before an operation runs, the rows that it may affect are copied. Afterwards they are read again, along with all rows
+that the transaction has inserted since. DuckDB gives those a separate rowid range, so neither step scans the table.
+
+No change is missed. The copies are temporary tables, which DuckDB spills when memory is short. The caller runs the
+operations and owns the DuckDB transaction, whose rollback cleans up after an error.
 """
 
 from __future__ import annotations
@@ -32,9 +33,10 @@ _OLD, _TRIAL = 'temp.main."duckraft old rows"', 'temp.main."duckraft upserted ro
 
 
 class RowChanges:
-    """`note` each operation before it runs, read `query`, then `close`. All methods raise errors.Error.
+    """This class tracks the changes to `columns` of a table on the database shard `number`.
 
-    number: of the shard file. columns: those that are wanted. has_added: whether the transaction may have rows there.
+    Call `note` before each operation, then read `query`, and then `close`. `has_added` means that the transaction may
+    already have inserted rows there. All methods raise errors.Error.
     """
 
     def __init__(
@@ -58,14 +60,14 @@ class RowChanges:
         self._temporary: list[str] = []
         self._only_deletes = self._has_numbers
         self._last = BEFORE_NEW_ROWS
-        if not self._has_numbers:  # A column hides them, so all rows are compared.
+        if not self._has_numbers:  # A user column hides the rowids, so all rows are compared.
             self._create(_OLD, f"SELECT {self._kept} FROM {self._target}")
         elif has_added:
             last = f"SELECT system.main.max(rowid) FROM {self._target} WHERE rowid > {BEFORE_NEW_ROWS}"
             self._last = duck.rows(connection, last)[0][0] or BEFORE_NEW_ROWS
 
     def note(self, operation: Operation, *, has_settings: bool = True) -> None:
-        """Copy the rows that an operation may change. has_settings: whether the connection has the operation's."""
+        """Copy the rows that an operation may change. `has_settings` means that its settings are already applied."""
         if not self._has_numbers:
             return
         reached = self._reach(number_parameters(operation.sql))
@@ -88,13 +90,13 @@ class RowChanges:
             apply(self._connection, replace(operation, sql=sql, parameters=parameters, settings=settings))
 
     def query(self, columns: Sequence[Column]) -> str:
-        """One for the net changes of some of the columns, each after its weight: 1 if it was added, -1 if removed."""
+        """Return a query for the net changes of these columns, after a weight: +1 per added row, -1 per removed row."""
         names = [f"v{at}" for at in range(len(columns))]
 
         def select(weight: int, sources: Iterable[str]) -> str:
             casts = (
                 f"CAST({sql} AS {one.type})" for sql, one in zip(sources, columns, strict=True)
-            )  # For states.
+            )  # Aggregate states need the cast.
             values = "".join(f", {cast} AS {name}" for cast, name in zip(casts, names, strict=True))
             return f"SELECT CAST({weight} AS BIGINT) AS weight{values} FROM"
 
@@ -150,7 +152,7 @@ class RowChanges:
 
 
 class _UniqueKeys:
-    """Those that DuckDB enforces, for one version of the catalog: listing them takes longer than an upsert."""
+    """This caches the keys that DuckDB enforces per catalog version, since listing them takes longer than an upsert."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway

@@ -1,4 +1,4 @@
-"""One DML statement on the shards of a local table, with its local keys enforced."""
+"""This module runs one DML statement on the shards of a local table, and enforces the local keys."""
 
 from __future__ import annotations
 
@@ -29,9 +29,10 @@ _MAY_RESOLVE = regex(r"(?i)\b(?:conflict|replace|ignore)\b")
 
 
 class ShardStatement:
-    """A statement for any shard of its table. All methods raise errors.Error.
+    """A `ShardStatement` can run on any shard of its table. All methods raise errors.Error.
 
-    sql: what the shards run and the WAL gets. no_rows: an empty relation like `ROWS_NAME`, if the text reads that.
+    `sql` is the text that the shards run and the WAL records. If it reads `ROWS_NAME`, `no_rows` is an empty relation
+    with the same columns.
     """
 
     def __init__(
@@ -51,13 +52,13 @@ class ShardStatement:
 
     @property
     def is_merged(self) -> bool:
-        """Whether it is an upsert that runs as a MERGE."""
+        """Return whether the statement is an upsert that runs as a MERGE."""
         return bool(self._resolved)
 
     def run(
         self, connections: SessionConnections, writer: ShardWriter, *, returning: bool, suffix: str = ""
     ) -> Result:
-        """Run it without checking the keys. suffix: a RETURNING clause that is not logged."""
+        """Run the statement without checking the keys. `suffix` is a RETURNING clause, which is not logged."""
         try:
             with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
                 text = self._text if sql == self._text.sql else Composed(((sql, None),))
@@ -71,7 +72,7 @@ class ShardStatement:
             raise
 
     def check(self, writer: ShardWriter, rows: int) -> None:
-        """Raise IntegrityError if it has violated a local key, after it has written so many rows."""
+        """Raise IntegrityError if the statement, which has written `rows` rows, has violated a local key."""
         table = self._table
         if not rows or not (keys := table.local_keys):
             return

@@ -1,4 +1,4 @@
-"""DML that DuckDB runs as a whole on one connection."""
+"""This module runs DML that DuckDB executes entirely on one connection."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def run_whole(
     *,
     returning: bool,
 ) -> Result:
-    """Run a change on one of the session's connections. verb: of the tag. Raises errors.Error."""
+    """Run DML on one of the session's connections. `verb` begins the command tag. Raises errors.Error."""
     if not returning:
         execute_whole(connection, text, parameters)
         return counted(connection, verb)
@@ -29,7 +29,7 @@ def run_whole(
 
 
 def counted(connection: duck.Connection, verb: str) -> Result:
-    """The result of a change without RETURNING that DuckDB ran."""
+    """Return the row count result of the DML without RETURNING that a connection has just run."""
     row = duck.guarded(connection.fetchone)
     count = row[0] if row is not None and isinstance(row[0], int) else 0
     return Result((), f"{verb} {count}", rowcount=count)

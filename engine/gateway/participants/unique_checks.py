@@ -1,7 +1,7 @@
-"""The check of a table's local keys, which follows every write to one of its shards.
+"""This module checks a table's local keys after every write to one of its shards.
 
 The writer has locked its rows, so no concurrent transaction can add one of their values. A small table is grouped by
-the key. In a large one, the hashes of the new rows are looked up in the key map, and only the suspects are compared.
+the key. In a large one, the hashes of the new rows are looked up in the key map, and only the candidates are compared.
 """
 
 from __future__ import annotations
@@ -60,9 +60,9 @@ def check_keys(
     rows: int,
     refresh: Callable[[], None] | None = None,
 ) -> None:
-    """Raise IntegrityError if a statement that has written so many rows has duplicated a value of these keys.
+    """Raise IntegrityError if a statement that has written `rows` rows has duplicated a value of these keys.
 
-    refresh: must be given if the writer's snapshot may be older than the locks. It repeats all writes on a new one.
+    `refresh` repeats all writes on a new snapshot. It is required if the writer's snapshot may predate the locks.
     """
     name, maps = table_on(writer.number, table.schema, table.name), writer.keyed.maps_of(table.key)
     writer.keyed.added_rows += rows
@@ -116,8 +116,8 @@ def _suspects(writer: ShardWriter, known: key_map.KeyMap, key: MappedKey) -> Wor
 
 
 def _duplicate(connection: duck.Connection, key: MappedKey, rows: str) -> Sequence[str] | None:
-    """Return the texts of the lowest value that a relation has twice."""
-    # The hash tells strings apart that a collation takes for equal.
+    """Return the lowest duplicate key value in a relation as strings, or None if there is none."""
+    # The hash distinguishes strings that a collation considers equal.
     exact = [key.hash_of(key.parts)] if {"", "VARCHAR"} & set(key.types) else []
     present = " AND ".join(f"{part} IS NOT NULL" for part in key.parts)
     groups = f"FROM {rows} WHERE {present} GROUP BY {', '.join([*key.parts, *exact])} HAVING system.main.count(1) > 1"
@@ -162,12 +162,12 @@ def _in_one_parenthesis(expression: str) -> str:
 
 
 def duplicate_detail(parts: Sequence[str], values: Sequence[str]) -> str:
-    """Returns PostgreSQL's DETAIL for a duplicate key, which ORMs parse. parts: as in `listed_parts`."""
+    """Return PostgreSQL's DETAIL for a duplicate key, which ORMs parse. `listed_parts` describes `parts`."""
     return f"Key ({listed_parts(parts)})=({', '.join(values)}) already exists."
 
 
 def listed_parts(parts: Sequence[str]) -> str:
-    """Returns the parts of a key as PostgreSQL lists them. parts: column names, or `(expression)`."""
+    """Format the parts of a key as PostgreSQL does. Each part is a column name or an `(expression)`."""
     return ", ".join(
         part[1:-1]
         if part[0] + part[-1] == "()"

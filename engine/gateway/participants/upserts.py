@@ -1,7 +1,7 @@
-"""INSERT … ON CONFLICT as the MERGE that it means, for shards that have no DuckDB key to find the conflicts by.
+"""This module rewrites INSERT … ON CONFLICT as a MERGE, for shards that have no DuckDB key to detect conflicts.
 
-It behaves as in DuckDB: of several new rows with one key the first counts, and a bare name means a column of the
-target. The MERGE is what the WAL gets. Errors in the statement are those that DuckDB reports for the user's text.
+It behaves as in DuckDB: the first of several new rows with the same key wins, and a bare name means a column of the
+target. The WAL records the MERGE. An invalid statement gets the error that DuckDB reports for the user's text.
 """
 
 from __future__ import annotations
@@ -30,12 +30,12 @@ if TYPE_CHECKING:
 
 _POSITION = '"duckraft position"'
 WHOLE_ROW = "system.main.struct_pack(*COLUMNS(*))"
-"""`SELECT t FROM t` would call a user's macro of this name."""
+"""This is qualified because `SELECT t FROM t` would call a user's macro named `struct_pack`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Resolution:
-    """The clauses that follow the rows of an upsert. sets: empty for DO NOTHING. returning: without its keyword."""
+    """These clauses follow the rows of an upsert. `sets` is empty for DO NOTHING, and `returning` has no keyword."""
 
     sets: str = ""
     condition: str | None = None
@@ -45,7 +45,7 @@ class Resolution:
 def merge_sql(
     table: Table, parts: InsertParts, columns: Sequence[str], rows: str, on: str, resolution: Resolution
 ) -> str:
-    """Return the MERGE of an upsert. rows: a relation with the new rows, whole. columns: those to insert, quoted.
+    """Return the MERGE for an upsert of the complete rows in the relation `rows`, into the quoted `columns`.
 
     The new row is one column, `excluded`, so that a bare name means a column of the target.
     """
@@ -144,7 +144,7 @@ def listed_values(parts: InsertParts) -> list[list[str | None]] | None:
 def _clauses(
     table: Table, parts: InsertParts, given: Sequence[str]
 ) -> tuple[Sequence[UniqueKey], Resolution]:
-    """Return the keys that an upsert is about, which are none if it is wrong, and what it does about conflicts."""
+    """Return the conflict keys of an upsert, or no keys if it is invalid, and its conflict action."""
     reader, keys = Reader(parts.tail), table.local_keys
 
     def text(start: int, end: int) -> str:
@@ -182,7 +182,7 @@ def _whole_rows(table: Table, described: Described, parts: InsertParts) -> str |
 
     def typed(name: str, value: str | None) -> str:
         value, column = value or known[name].default or "NULL", known[name].column
-        if described.like:  # The type of an aggregate state cannot be written.
+        if described.like:  # SQL cannot spell the type of an aggregate state.
             like = f"(SELECT {quote_identifier(column.name)} FROM {user_table(table)} LIMIT 0)"
             return f"system.main.cast_to_type({value}, {like})"
         return f"CAST({value} AS {column.type})"

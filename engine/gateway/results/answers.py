@@ -1,10 +1,11 @@
-"""The whole answer of a query as a value, and how it is copied from a result while somebody reads that.
+"""This module copies the complete result of a query for the cache, while the client reads it.
 
-An answer is kept in the form in which it was read, since no form can be made of another without loss: as Arrow, or as
-Python's values. Who gets values may still ask for Arrow or a frame. So values are kept only where that is the same as
-DuckDB would have made, and these are all immutable, too.
-Promises: a copy changes nothing of what the reader gets, or when; it is given up as soon as it is too large.
-Leaves to others: for which queries, and how long (`cache.py`).
+An answer is stored in the format in which it was read, as Arrow or as Python values, since neither converts to the
+other without loss. A reader of values may still ask for Arrow or a DataFrame, so values are stored only if they convert
+to exactly what DuckDB would have produced. Such values are also immutable.
+
+Copying does not change what the reader gets, or when, and stops as soon as the copy is too large. `cache.py` decides
+which answers are kept, and for how long.
 """
 
 from __future__ import annotations
@@ -29,12 +30,15 @@ _POINTER_BYTES = 8
 _ROW_BYTES = 64
 _VALUE_BYTES = 56
 _LARGE_VALUE_BYTES = 128
-"""What Python takes at most for a row, for a value in it, and for one of a DECIMAL or a UUID."""
+"""These are upper bounds on Python's memory for a row, an ordinary value, and a DECIMAL or UUID value."""
 
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """All that a query gave. wished: what its reader said to these columns. arrow: a stream in the place of `rows`."""
+    """An `Answer` is the complete result of a query.
+
+    `wished` is the format that its reader chose for these columns. If `arrow` is set, that IPC stream replaces `rows`.
+    """
 
     columns: tuple[Column, ...]
     wished: bool | tuple[str, ...]
@@ -44,11 +48,11 @@ class Answer:
     arrow: bytes | None = None
 
     def suits(self, wants: WantsArrow | None) -> bool:
-        """Whether a reader asks for it in this form."""
+        """Return whether a reader asks for the format in which this answer is stored."""
         return _wished(wants, self.columns) == self.wished
 
     def result(self) -> Result:
-        """The rows once more."""
+        """Return a new `Result` with the stored rows."""
         if self.arrow is None:
             return Result(self.columns, "SELECT", rows=self.rows, kept_rows=self.count)
         import pyarrow as pa
@@ -61,10 +65,10 @@ class Answer:
 
 
 class Copy:
-    """The rows of one result, as they pass. Used by whoever reads that.
+    """This class copies the rows of one result as its reader fetches them, up to `most_bytes`.
 
-    most_bytes: what it may take. keep: gets the answer behind the last row. taken: is told if the rows leave all at
-    once, as a frame or a table, which is no form to keep. answer: once there is one.
+    After the last row, `answer` is set and passed to `keep`. `taken` is called instead if the rows are fetched all at
+    once as a DataFrame or table, which cannot be cached.
     """
 
     def __init__(
@@ -87,15 +91,15 @@ class Copy:
         self._rows: list[Row] = []
         self._size_bytes = 0
         self.is_whole = result.comes_as_arrow or are_exact(self._as_read, [])
-        """Whether it has all rows so far."""
+        """This is true while the copy has every row that was read."""
 
     def add(self, rows: Sequence[Row]) -> None:
-        """These values have come."""
+        """Copy rows of Python values, or abandon the copy if they are too large or inexact."""
         if not rows or not self.is_whole:
             return
         self._size_bytes += len(rows) * _ROW_BYTES
         for at, column in enumerate(self._as_read):
-            if self._size_bytes <= self._most_bytes:  # Millions of rows are not looked at.
+            if self._size_bytes <= self._most_bytes:  # This avoids measuring millions of rows.
                 self._size_bytes += _bytes_of(rows, at, column.type)
         self.is_whole = self._size_bytes <= self._most_bytes and are_exact(self._as_read, rows)
         if self.is_whole:
@@ -104,12 +108,12 @@ class Copy:
             self._rows = []
 
     def end(self) -> None:
-        """The last value has come."""
+        """Finish the answer after the last row, if the copy is complete."""
         if self.is_whole:
             self._made(Answer(self._columns, self._wished, len(self._rows), self._size_bytes, self._rows))
 
     def passing(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
-        """The same batches. They are written out: DuckDB's buffers are larger than they say."""
+        """Yield the batches while serializing a copy, since DuckDB's own buffers are larger than they report."""
         import pyarrow as pa
 
         sink, count = pa.BufferOutputStream(), 0
@@ -135,7 +139,7 @@ class Copy:
 
 
 def _bytes_of(rows: Sequence[Row], at: int, kind: str) -> int:
-    """At most how many the values of a column take."""
+    """Return an upper bound on the bytes that the values of a column take."""
     if kind in ("VARCHAR", "BLOB"):
         return sum(map(sys.getsizeof, map(itemgetter(at), rows))) + len(rows) * _POINTER_BYTES
     return len(rows) * (_LARGE_VALUE_BYTES if kind.startswith(("DECIMAL", "UUID")) else _VALUE_BYTES)

@@ -1,11 +1,11 @@
-"""The rows of a result as Arrow, of the types that DuckDB's own client exports.
+"""This module delivers the rows of a result as Arrow, with the types that DuckDB's own client exports.
 
-Where the rows wait in DuckDB they leave it as Arrow, batch by batch, and never become Python values. Rows that are
-Python values already, since they were made here, were read in part or had to make room for another statement, are made
-Arrow of: an INTERVAL then has no months, and a TIMESTAMP_NS no nanoseconds, because those values have none.
-Promises: one batch is in memory at a time, besides what a reader keeps.
-Leaves to others: who may be cancelled, and what ends with the rows (`result.py`); types that must come back as they
-were (`connections/transport.py`).
+Rows that are pending in DuckDB are exported batch by batch, and never become Python values. Rows that already are
+Python values, because duckraft produced them, or they were partly read or buffered for another statement, are
+converted. An INTERVAL then has no months and a TIMESTAMP_NS no nanoseconds, because the Python values have none.
+
+Only one batch is in memory at a time, apart from what the reader keeps. `result.py` handles cancellation and cleanup,
+and `connections/transport.py` the types that must survive a round trip.
 """
 
 from __future__ import annotations
@@ -37,10 +37,10 @@ _CANNOT = "could not buffer the rows of an open result"
 
 
 class ArrowRows:
-    """Rows that come as Arrow.
+    """This is a stream of Arrow batches with read-ahead.
 
-    batches: the rows. close: called by `close`. connection: on which they wait, if they do. waits: whether
-    they are still to come from elsewhere, such as a server.
+    `close` is a cleanup callback. `connection` is the connection on which the rows are pending, if any. `waits` means
+    that they are still to arrive from elsewhere, such as a server.
     """
 
     def __init__(
@@ -61,17 +61,17 @@ class ArrowRows:
 
     @property
     def rows_ahead(self) -> int:
-        """How many were read ahead, and not given out yet."""
+        """Return the number of rows that have been read ahead but not yet returned."""
         return sum(batch.num_rows for batch in self._ahead)
 
     def pass_through(
         self, passing: Callable[[pa.Schema, Iterator[pa.RecordBatch]], Iterator[pa.RecordBatch]]
     ) -> None:
-        """Have the batches, of which none was read yet, come by way of something that sees them all."""
+        """Route all batches through a wrapper. This must be called before any batch is read."""
         self._batches = passing(self.schema, self._batches)
 
     def read(self, count: int) -> pa.RecordBatch | None:
-        """One to `count` more rows; None at the end. Raises errors.Error."""
+        """Return between one and `count` more rows, or None at the end. Raises errors.Error."""
         if not self._ahead and self.keep(1):
             return None
         batch = self._ahead.popleft()
@@ -81,7 +81,7 @@ class ArrowRows:
         return batch
 
     def keep(self, count: int) -> bool:
-        """Read at least `count` rows ahead. Returns whether that was all. Raises errors.Error."""
+        """Read at least `count` rows ahead, and return whether the stream ended first. Raises errors.Error."""
         rows = self.rows_ahead
         while rows < count:
             batch = next(self._batches, None)
@@ -93,7 +93,7 @@ class ArrowRows:
         return False
 
     def close(self) -> None:
-        """The connection is free again; what was not read ahead is given up. Closing twice is fine."""
+        """Free the connection, and discard the rows that were not read ahead. This is idempotent."""
         self._batches = iter(())
         close, self._close = self._close, lambda: None
         close()
@@ -108,10 +108,10 @@ def open_rows(
     *,
     is_exact: bool = False,
 ) -> ArrowRows:
-    """Run a relation of a connection. columns: what the rows are to have. sql: what runs, for positions of errors.
+    """Run a relation, and stream its rows under the names of `columns`. Raises errors.Error.
 
-    failure: the error behind the one that the connection raises, if there is one. is_exact: as `Always` has it. Raises
-    errors.Error.
+    `sql` is its text, for error positions. `failure` returns the root cause of an error on the connection, if there is
+    one. `Always` describes `is_exact`.
     """
     reader = duck.open_export(connection, relation, ARROW_BATCH_ROWS, sql, is_exact=is_exact)
     return _rows_of(reader, connection, columns, sql, failure)
@@ -120,13 +120,13 @@ def open_rows(
 def open_plain_rows(
     connection: duck.Connection, sql: str, failure: Callable[[], Exception | None]
 ) -> tuple[tuple[Column, ...], ArrowRows]:
-    """As `open_rows` with `is_exact`, for a query whose types need no checks; and its columns. Raises errors.Error."""
+    """Return the columns and exact Arrow rows of a query whose types need no checks. Raises errors.Error."""
     columns, reader = duck.open_plain_export(connection, sql, ARROW_BATCH_ROWS)
     return columns, _rows_of(reader, connection, columns, sql, failure)
 
 
 def waiting_rows(connection: duck.Connection, columns: Sequence[Column], sql: str) -> ArrowRows:
-    """All rows that wait on a connection which `duck.is_exporting`, brought into memory. Raises errors.Error."""
+    """Read all pending rows of a connection into memory, given `duck.is_exporting`. Raises errors.Error."""
     reader = duck.export_waiting(connection, ARROW_BATCH_ROWS, sql)
     return _rows_of(reader, connection, columns, sql, lambda: None)
 
@@ -158,7 +158,7 @@ def _rows_of(
 
 
 def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
-    """Move the rows that are left into a file without a name in a directory. Raises errors.Error."""
+    """Spill the remaining rows to an anonymous file in a directory. Raises errors.Error."""
     try:
         file = tempfile.TemporaryFile(dir=directory)  # noqa: SIM115  (it lives as long as the rows)
         try:
@@ -178,9 +178,9 @@ def spilled_rows(rows: ArrowRows, directory: Path) -> ArrowRows:
 def rows_of_values(
     columns: Sequence[Column], fetch: Callable[[int], list[Row]], size: int, zone: str = ""
 ) -> ArrowRows:
-    """Arrow of rows that are Python values. fetch: gives up to so many more. zone: as in `exported_schema`.
+    """Convert rows of Python values to Arrow. Raises errors.Error.
 
-    Raises errors.Error.
+    `fetch` returns up to the given number of further rows. `exported_schema` describes `zone`.
     """
     schema = exported_schema(tuple(columns), zone)
 
@@ -196,7 +196,7 @@ def rows_of_values(
 
 
 def array_of(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
-    """An array of Python values as DuckDB's client gives them. Raises NotSupportedError."""
+    """Convert Python values from DuckDB's client to an Arrow array. Raises NotSupportedError."""
     try:
         if kinds.is_dictionary(kind):
             return pa.array(values, kind.value_type).dictionary_encode().cast(kind)
@@ -210,7 +210,7 @@ def array_of(values: list[Any], kind: pa.DataType, column: Column) -> pa.Array:
 
 
 _Converter = Callable[[Any], Any] | None
-"""Makes of a value that is not NULL what pyarrow takes; None where it takes the value as it is."""
+"""A converter turns a non-NULL value into one that pyarrow accepts. None means that no conversion is needed."""
 
 
 def _converted(values: Iterable[Any], convert: _Converter) -> Iterable[Any]:
@@ -218,7 +218,7 @@ def _converted(values: Iterable[Any], convert: _Converter) -> Iterable[Any]:
 
 
 def _converter(kind: pa.DataType) -> _Converter:
-    """What pyarrow needs for values of a type."""
+    """Return the converter for the values of an Arrow type."""
     if kinds.is_struct(kind):
         names = [field.name for field in kind]
         parts = [_converter(field.type) for field in kind]
@@ -255,7 +255,7 @@ def _date(value: datetime.date | str) -> Any:
 
 
 def _timestamp(value: datetime.datetime | str) -> Any:
-    """An infinite moment, or one with nanoseconds, comes as a text, see `storage/returning.Texts`."""
+    """Convert a timestamp. Infinite and nanosecond values arrive as strings (`storage/returning.Texts`)."""
     if not isinstance(value, str):
         return value
     if value in _INFINITE:
@@ -270,7 +270,7 @@ def _interval(value: datetime.timedelta | str) -> Any:
 
 
 def _printed_interval(text: str) -> Any:
-    """The interval that DuckDB prints so: `1 year 2 months 3 days 04:05:06.789`."""
+    """Parse an interval in DuckDB's format: `1 year 2 months 3 days 04:05:06.789`."""
     found = {unit: int(count) for count, unit in _UNIT.findall(text)}
     micros = 0
     if (clock := _CLOCK.search(text)) is not None:
@@ -283,7 +283,7 @@ def _printed_interval(text: str) -> Any:
 
 
 def _bytes(value: bytes | str) -> bytes:
-    """A BLOB as it is. A BIT, which is a text of digits: how many ones fill the first byte up, then all of them."""
+    """Return a BLOB unchanged. Encode a BIT string as its padding length, and then its bits left-padded with ones."""
     if isinstance(value, bytes):
         return value
     filling = -len(value) % 8
@@ -292,7 +292,7 @@ def _bytes(value: bytes | str) -> bytes:
 
 
 def _bignum(value: Any) -> bytes:
-    """A BIGNUM as DuckDB keeps it: three bytes with its sign and length before its own; all inverted if negative."""
+    """Encode a BIGNUM as DuckDB does: three bytes of sign and length, then the magnitude, all inverted if negative."""
     size = abs(int(value))
     data = size.to_bytes(max((size.bit_length() + 7) // 8, 1), "big")
     kept = (0x800000 | len(data)).to_bytes(3, "big") + data
@@ -312,4 +312,4 @@ _SCALARS: tuple[tuple[Callable[[pa.DataType], bool], Callable[[Any], Any]], ...]
     (kinds.is_time, _time),
     (_is_bignum, _bignum),
 )
-"""By Arrow type, the values that pyarrow does not take from DuckDB's client as they are."""
+"""These Arrow types need a converter, because pyarrow does not accept the values of DuckDB's client."""

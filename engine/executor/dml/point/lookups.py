@@ -1,4 +1,4 @@
-"""Describes a query for one row by its key, for the deprecated `Session.lookup`. The engine does not use this."""
+"""This module describes single-row key lookups for the deprecated `Session.lookup`. The engine does not use it."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from .values import UnsupportedError, cast_to, type_name
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Lookup:
-    """`SELECT columns FROM table WHERE key = $1`, for one version of the catalog."""
+    """A `Lookup` represents `SELECT columns FROM table WHERE key = $1` for one catalog version."""
 
     table: Table
     key: Column
@@ -25,7 +25,7 @@ class Lookup:
     _point_table: PointTable
 
     def shard(self, value: Any) -> int | None:
-        """Return the shard of the database that has the row with this key; None for a value that is no such key."""
+        """Return the shard that stores the row with this key, or None if the value is not a valid key."""
         cast = cast_to(type_name(self.key.type))
         try:
             return self._point_table.place((value,))[0] if cast and cast(value) == value else None
@@ -34,7 +34,7 @@ class Lookup:
 
 
 def find_lookup(context: Context, sql: str) -> Lookup | None:
-    """Return the lookup that a query is; None if it is anything else. Raises errors.Error."""
+    """Return the query as a `Lookup`, or None if it is any other statement. Raises errors.Error."""
     version, found = context.gateway.catalog.version, fingerprint(sql)
     plan = found and context.gateway.shared(PointPlans).compile(*found)
     if not plan or isinstance(plan, str) or plan.verb != "SELECT" or plan.parameter_count != 1:

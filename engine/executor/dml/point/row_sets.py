@@ -1,7 +1,7 @@
-"""What a query does with the few rows that it has found by their keys: aggregates, DISTINCT, ORDER BY and LIMIT.
+"""This module applies aggregates, DISTINCT, ORDER BY and LIMIT to the few rows that a query has found by key.
 
-Promises: the result is DuckDB's under its default order settings, or UnsupportedError is raised.
-Leaves to others: which clauses a query has (`compiler.py`), reading a consistent snapshot (`execution.py`).
+The result equals DuckDB's under its default order settings, or UnsupportedError is raised. `compiler.py` reads the
+query's clauses, and `execution.py` provides the consistent snapshot.
 """
 
 from __future__ import annotations
@@ -24,7 +24,11 @@ Aggregate = Callable[[Sequence[Row]], Any]
 
 @dataclass(slots=True)
 class RowSet:
-    """order: positions in the table's rows, each with whether it descends. aggregates: if any, the result's columns."""
+    """A `RowSet` describes how a query turns its matching rows into its result.
+
+    `order` lists positions in the table's rows, each with a flag for descending order. If there are `aggregates`, they
+    are the result's columns.
+    """
 
     aggregates: list[Aggregate] = field(default_factory=list)
     order: list[tuple[int, bool]] = field(default_factory=list)
@@ -32,7 +36,7 @@ class RowSet:
     limit: int | None = None
 
     def result(self, rows: list[Row], output: Sequence[int]) -> list[Row]:
-        """The result, from the table's rows that match. output: the positions of its columns there."""
+        """Compute the result from the matching table rows. `output` has the positions of the selected columns."""
         if self.aggregates:
             return [tuple([aggregate(rows) for aggregate in self.aggregates])]
         for at, descends in reversed(self.order):
@@ -44,7 +48,7 @@ class RowSet:
 
 
 def comparable(compiler: Compiler, node: exp.Expr) -> int:
-    """The position of a column whose values Python orders as DuckDB does. Raises UnsupportedError."""
+    """Return the position of a column. Raises UnsupportedError unless Python orders its values as DuckDB does."""
     at, kind = compiler.column(node)
     if kind in ("DOUBLE", "JSON"):
         raise UnsupportedError(f"only DuckDB can compare values of type {kind}")
@@ -52,7 +56,7 @@ def comparable(compiler: Compiler, node: exp.Expr) -> int:
 
 
 def aggregate_of(compiler: Compiler, node: exp.Expr) -> Aggregate:
-    """`count`, `sum`, `min` or `max` of a column, perhaps cast to an integer. Raises UnsupportedError."""
+    """Compile `count`, `sum`, `min` or `max` of a column, optionally cast to an integer. Raises UnsupportedError."""
     extra = {name for name, value in node.args.items() if value} - {"this", "to", "big_int"}
     if isinstance(node, exp.Cast) and not extra and (kind := type_name(compiler.written(node.to))) in SIGNED:
         inner, cast = aggregate_of(compiler, node.this), cast_to(kind) or int
@@ -83,4 +87,4 @@ _AGGREGATES: dict[type, Callable[[list[Any]], Any]] = {
     exp.Max: max,
 }
 _SUMMED_DIGITS = 30
-"""Few decimals of this width cannot overflow the 38 digits of their sum."""
+"""The sum of a few decimals of this width cannot overflow 38 digits."""

@@ -15,7 +15,7 @@ from .functions import SIGNATURES
 from .values import UnsupportedError
 
 CALL_PREFIX = "duckraft_call_"
-"""With this before its name, sqlglot does not know a function, and leaves its arguments as they are."""
+"""This prefix hides a function from sqlglot, which then leaves its arguments unchanged."""
 
 _CALLS = frozenset(
     {*SIGNATURES, *RANDOM_UUIDS, "if", "error", "list_transform", "list_filter", "list_reduce"}
@@ -26,12 +26,12 @@ FUNCTIONS = (
     | {"+", "-", "*", "->>", "now", "get_current_timestamp", "length", "unnest"}
     | {"count", "count_star", "sum", "min", "max", "list_value", "struct_pack"}
 )
-"""A user's macro could replace any of these."""
+"""The fast path evaluates these functions itself. A user's macro could override any of them."""
 _KEYWORDS = frozenset(
     {"and", "or", "not", "in", "between", "cast", "try_cast", "coalesce", "conflict"}
     | {"case", "when", "then", "else", "returning"}
 )
-"""These may stand before a parenthesis."""
+"""These keywords may precede a parenthesis without being function calls."""
 
 
 class Verbatim(DollarParameters):
@@ -45,7 +45,7 @@ class Verbatim(DollarParameters):
 
 def parsed(sql: str) -> exp.Expr:
     """Parse a statement or an expression. Raises UnsupportedError."""
-    for one in references_in(sql).names:  # sqlglot reads some other functions as these.
+    for one in references_in(sql).names:  # sqlglot would parse some unsupported functions as supported ones.
         if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     lexemes = significant(sql)

@@ -1,4 +1,4 @@
-"""The tables whose constraints can be checked without DuckDB, and what a point statement needs to know of them."""
+"""This module describes tables for point statements, provided that their constraints can be checked without DuckDB."""
 
 from __future__ import annotations
 
@@ -33,9 +33,11 @@ from .values import UnsupportedError, cast_to, is_inexact_sql, type_name
 
 @dataclass(frozen=True, slots=True, eq=False)
 class PointTable:
-    """columns: those of the layout. shard_key: positions in it, with their types. required: those that are NOT NULL.
+    """A `PointTable` has what a point statement needs to know about a table.
 
-    defaults: their SQL by column. takes_inserts: whether all other columns of a new row may be left NULL.
+    `columns` are the columns of `layout`. `shard_key` has the positions and types of the shard key's columns, and
+    `required` the positions of the NOT NULL columns. `defaults` maps column names to SQL. `takes_inserts` is true if
+    all columns outside the layout may be left NULL in a new row.
     """
 
     table: Table
@@ -49,19 +51,20 @@ class PointTable:
     capture: PointCapture | None
 
     def check(self, row: Row) -> None:
-        """Raise UnsupportedError unless the table takes a row."""
+        """Raise UnsupportedError if the row violates a NOT NULL or CHECK constraint."""
         if None in map(row.__getitem__, self.required) or (
             self.checks and any(check((), row) is False for check in self.checks)
         ):
             raise UnsupportedError("a row violates a constraint")
 
     def place(self, row: Row) -> PinnedKey:
-        """The shard of a row or primary key, and what it is locked by. Raises UnsupportedError."""
+        """Return the shard and the lock key of a row or primary key. Raises UnsupportedError."""
         values: list[Any] = []
         locked: list[Any] = []
         for at, kind in self.shard_key:
             value = row[at]
-            if type(value) is int:  # It has been cast to its column, so this is its canonical form.
+            # The value has been cast to its column's type, so it is already canonical.
+            if type(value) is int:
                 values.append(value)
                 locked.append(value)
                 continue
@@ -77,7 +80,7 @@ class PointTable:
 
 
 def describe(gateway: Gateway, table: Table) -> PointTable:
-    """Raises UnsupportedError, or errors.Error."""
+    """Build the `PointTable` of a table. Raises UnsupportedError if the fast path cannot use it, or errors.Error."""
     if table.is_reference:
         raise UnsupportedError("it uses a reference table")
     described = described_columns(gateway, table)
@@ -134,7 +137,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
 def scope_of(
     columns: tuple[Column, ...], *qualifiers: str, first: int = 0
 ) -> dict[tuple[str, str], tuple[int, str]]:
-    """Columns as a `Compiler` takes them. first: the position of the first."""
+    """Return a `Compiler` scope for the columns, numbering their positions from `first`."""
     return {
         (folded(qualifier), folded(one.name)): (at, type_name(one.type))
         for at, one in enumerate(columns, first)

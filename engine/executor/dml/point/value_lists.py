@@ -1,4 +1,4 @@
-"""`INSERT INTO t VALUES (1, 'a'), (2, 'b')` as one row of parameters, so that lists of any length share a plan."""
+"""This module turns a multi-row `INSERT … VALUES` into one row of parameters, so lists of any length share a plan."""
 
 from __future__ import annotations
 
@@ -21,7 +21,10 @@ _TOKEN = re.compile(rf"\(|{_VALUE}")
 def as_single_rows(
     shape: str, literals: Sequence[str], parameters: Sequence[Any]
 ) -> tuple[str, list[list[Any]]] | None:
-    """The shape of an INSERT of one row, and its parameters for each; None unless all are literals or parameters."""
+    """Return the shape of a single-row INSERT and the parameters for each row.
+
+    Return None unless the statement is a multi-row INSERT whose values are all literals or parameters.
+    """
     listed = _LIST.fullmatch(shape)
     rows = None if listed is None else _rows(listed[2], literals, parameters)
     if listed is None or rows is None:
@@ -30,7 +33,7 @@ def as_single_rows(
 
 
 def _rows(text: str, literals: Sequence[str], parameters: Sequence[Any]) -> list[list[Any]] | None:
-    """The values of a list; None if they are not as many in each row, or not as many as there are parameters."""
+    """Return the rows of a VALUES list, or None if their lengths differ or the parameter count does not match."""
     given, written = iter(parameters), iter(literals)
     rows: list[list[Any]] = []
     numbered: set[int] = set()

@@ -1,6 +1,6 @@
-"""The types whose values Python holds without loss, and the casts to them that it makes exactly as DuckDB does.
+"""This module casts values exactly as DuckDB does, for the types that Python can represent without loss.
 
-Promises: a cast gives the very value that DuckDB's client would read back, or raises UnsupportedError.
+A cast returns the same value that DuckDB's client would read back, or raises UnsupportedError.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from ....storage import duck
 from ....transactions.row_cache import LONGEST_BYTES, is_long_sql
 
 Cast = Callable[[Any], Any]
-"""For a value that is not None."""
+"""A cast converts a value that is not None."""
 
 SIGNED = ("TINYINT", "SMALLINT", "INTEGER", "BIGINT")
 UTC = ZoneInfo("UTC")
-"""As DuckDB's client gives it."""
+"""DuckDB's client represents UTC by this object."""
 EXACT = Context(prec=80)
-"""For decimal arithmetic, whatever the program around has set."""
+"""Decimal arithmetic uses this context, regardless of what the embedding program has set."""
 
 _ALIASES = {
     "TIMESTAMP WITH TIME ZONE": "TIMESTAMPTZ",
@@ -51,13 +51,13 @@ class UnsupportedError(Exception):
 
 
 def type_name(kind: str) -> str:
-    """The name of a type without spaces, from DuckDB's or sqlglot's."""
+    """Normalize a type name from DuckDB or sqlglot to a form without spaces."""
     return _ALIASES.get(kind, kind).replace(", ", ",")
 
 
 @cache
 def cast_to(kind: str) -> Cast | None:
-    """None for a type that only DuckDB can hold."""
+    """Return the cast to a type, or None if only DuckDB can represent that type."""
     if kind.removeprefix("U") in SIGNED:
         count = 1 << (8 << SIGNED.index(kind.removeprefix("U")))
         return partial(_integer, *((-count // 2, count // 2) if kind in SIGNED else (0, count)))
@@ -68,13 +68,13 @@ def cast_to(kind: str) -> Cast | None:
 
 
 def decimal_size(kind: str) -> tuple[int, int]:
-    """The width and the scale of a DECIMAL."""
+    """Return the width and the scale of a DECIMAL type."""
     _, width, scale, _ = _DECIMAL.split(kind)
     return int(width), int(scale)
 
 
 def is_inexact_sql(name: str, kind: str) -> str:
-    """SQL for whether a stored value is one that no cast here gives; empty if its type has none."""
+    """Return an SQL condition for stored values that no cast here can produce, or "" if the type has none."""
     if kind == "DOUBLE":
         return f"NOT system.main.isfinite({name})"
     if kind in ("DATE", "TIMESTAMP", "TIMESTAMPTZ"):
@@ -90,10 +90,10 @@ def checked(value: Any, is_certain: bool) -> Any:
 
 
 def _parsed(value: Any, form: re.Pattern[str], parse: Callable[[str], Any]) -> Any:
-    """The value of a text in a form that DuckDB and Python read alike; anything else unchanged."""
+    """Parse a string in a format that DuckDB and Python interpret alike. Return any other value unchanged."""
     try:
         return parse(value) if type(value) is str and form.fullmatch(value) else value
-    except ValueError:  # Such as the 30th of February.
+    except ValueError:  # An example is February 30.
         return value
 
 
@@ -105,7 +105,7 @@ def _integer(low: int, high: int, value: Any) -> Any:
 
 
 def _digits(value: Any) -> float:
-    """The width of the DECIMAL that holds a value; infinite if it is no such number."""
+    """Return the width of the DECIMAL needed for a value, or infinity if the value is not such a number."""
     if type(value) is not Decimal or not value.is_finite():
         return math.inf
     _, digits, exponent = value.as_tuple()
@@ -115,7 +115,7 @@ def _digits(value: Any) -> float:
 def _decimal(limit: int, unit: Decimal, value: Any) -> Any:
     value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, Decimal)
     checked(value, _digits(value) <= _DECIMAL_DIGITS and -limit < value < limit)
-    scaled = EXACT.plus(EXACT.quantize(value, unit))  # `plus` takes the sign from a zero.
+    scaled = EXACT.plus(EXACT.quantize(value, unit))  # `plus` removes the sign of a zero.
     return checked(scaled, scaled == value)
 
 
@@ -134,7 +134,7 @@ def text_of(value: Any) -> Any:
         return checked(
             value, type(value) is str and len(value.encode()) <= LONGEST_BYTES and "\0" not in value
         )
-    except UnicodeEncodeError:  # Half of a surrogate pair.
+    except UnicodeEncodeError:  # The string contains a lone surrogate.
         return checked(value, False)
 
 
