@@ -1,4 +1,4 @@
-"""A statement that was run: all that monitoring knows of it, and what everything else here is made from."""
+"""An `Execution` records one statement run, and is the input of all statement monitoring."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Execution:
-    """A statement, from its start until its last row was read. Whoever runs it fills in what happens.
+    """An `Execution` tracks a statement until its last row is read. The executor fills it in.
 
-    statement: its text, without secrets. started_at, finished_at: in seconds since 1970. duration_s: how long it was
-    worked on or waited for something here; the time that its reader took between rows is not in it. waited_s: how long
-    of that it waited for locks. rows: that were read or changed.
+    `statement` is the text with secrets removed. `started_at` and `finished_at` are Unix seconds. `duration_s` includes
+    work and waits, but not the client's time between fetches. `waited_s` is the part spent waiting for locks. `rows`
+    counts the rows returned or written.
     """
 
     statement: str
@@ -35,41 +35,39 @@ class Execution:
     waited_s: float = 0.0
     rows: int = 0
     tier: Tier | None = None
-    """How a query was run; None for other statements, and for what another node has run."""
+    """This is a query's planner tier. It is None for other statements and for those run by another node."""
     shards: Collection[int] = ()
-    """Those of the database that it needed."""
+    """These are the database shards that the statement used."""
     was_known: bool = False
-    """Whether what is known of statements like it has spared it its planning."""
+    """This is true if a cached route, plan or result made planning unnecessary."""
     is_point: bool = False
-    """Whether it has run on a write set or the row cache."""
+    """This is true if the statement ran on a write set or the row cache."""
     has_policies: bool = False
-    """Whether row-level security has rewritten it."""
+    """This is true if row-level security rewrote the statement."""
     plan: Plan | None = None
-    """That of a query, if it has one."""
     planning_s: float = 0.0
-    """How long it took to make that."""
     costs: Mapping[str, Mapping[int, Cost]] = field(default_factory=dict)
-    """What was done on each shard apart: by part of the statement, by shard."""
+    """These are the costs of work that ran separately on each shard, by statement part and shard."""
     periods: Periods = field(default_factory=dict)
     steps: Callable[[], Sequence[Step]] = tuple
-    """Tells how far that work is. Any thread may ask."""
+    """This returns the progress of the per-shard work. Any thread may call it."""
     measure: Callable[[], Costs] | None = None
-    """Tells what was done on each shard where that was not done apart. Called when it has ended, at once or never."""
+    """This returns per-shard costs for work that ran as one query. Call it right at the end or not at all."""
     error: str = ""
-    """The SQLSTATE with which it has failed."""
+    """This is the SQLSTATE if the statement failed."""
 
     @property
     def bytes(self) -> int:
-        """How much shards have sent, to be merged or written elsewhere; none where DuckDB reads them in place."""
+        """Return the bytes that shards sent to be merged or written. In-place scans count as 0."""
         return sum(cost.bytes or 0 for shards in self.costs.values() for cost in shards.values())
 
     def place(self, part: str, shard: int) -> int:
-        """The database's shard that `costs` and `periods` name so: those of a fragment are its table's."""
+        """Translate a shard number in `costs` or `periods` to a database shard. Fragments use table shards."""
         for fragment in () if self.plan is None else self.plan.fragments():
             if fragment.name == part:
                 return fragment.place(shard)
         return shard
 
     def fail(self, error: BaseException) -> None:
-        """It fails with this."""
+        """Record the SQLSTATE of the statement's error."""
         self.error = error.sqlstate if isinstance(error, Error) else Error.sqlstate

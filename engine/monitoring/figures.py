@@ -1,7 +1,6 @@
-"""What many executions add up to: counts, sums, and how their times are spread.
+"""This module aggregates executions into counts, sums and a latency histogram of bounded size.
 
-Promises: the size of one is bounded. A percentile is wrong by 5 % at most: times are counted by buckets, eight to each
-doubling.
+The histogram has eight buckets per doubling, so percentiles are accurate to within 5%.
 """
 
 from __future__ import annotations
@@ -18,15 +17,14 @@ if TYPE_CHECKING:
 _PER_DOUBLING = 8
 _SHORTEST_S = 1e-6
 _MOST_BUCKETS = 40 * _PER_DOUBLING
-"""The last one begins at twelve days."""
+"""The last bucket starts at twelve days."""
 
 
 class Figures:
-    """The figures of executions of one shape. One thread at a time.
+    """`Figures` aggregates the executions of one statement shape. It is not thread-safe.
 
-    shards, waited_s: added up, as rows and bytes are. known: how many were spared their planning. last_at: when the
-    last one has ended, in seconds since 1970. tier: how it was run. buckets: by number, how many took so long;
-    `bucket_of` has the numbers.
+    `rows`, `bytes`, `shards` and `waited_s` are sums, and `known` counts plan cache hits. `last_at` (Unix seconds) and
+    `tier` describe the latest execution. `buckets` counts executions by `bucket_of` their duration.
     """
 
     __slots__ = (
@@ -63,7 +61,7 @@ class Figures:
         self.buckets[bucket] = self.buckets.get(bucket, 0) + 1
 
     def merge(self, other: Figures) -> None:
-        """Count all that another has counted."""
+        """Add the statistics of `other` to these."""
         for name in ("calls", "errors", "rows", "bytes", "shards", "known", "total_s", "waited_s"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         self.max_s = max(self.max_s, other.max_s)
@@ -73,7 +71,7 @@ class Figures:
             self.buckets[bucket] = self.buckets.get(bucket, 0) + count
 
     def percentile_s(self, percent: float) -> float:
-        """The time that so many of a hundred executions did not exceed; 0 if there were none."""
+        """Return a latency percentile, or 0 if there were no executions."""
         wanted = self.calls * percent / 100
         passed = 0
         for number, count in sorted(self.buckets.items()):
@@ -83,12 +81,12 @@ class Figures:
         return self.max_s
 
     def within(self, doublings: int) -> int:
-        """How many took less than 2^`doublings` microseconds."""
+        """Count the executions that took less than 2^`doublings` microseconds."""
         return sum(count for number, count in self.buckets.items() if number < doublings * _PER_DOUBLING)
 
 
 def bucket_of(duration_s: float) -> int:
-    """The number of the bucket of a time."""
+    """Return the histogram bucket for a duration."""
     if duration_s <= _SHORTEST_S:
         return 0
     return min(int(log2(duration_s / _SHORTEST_S) * _PER_DOUBLING), _MOST_BUCKETS)

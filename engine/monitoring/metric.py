@@ -1,8 +1,7 @@
-"""What a metric is, and the text in which Prometheus reads them.
+"""This module defines metrics and exposes them to Prometheus through prometheus-client.
 
-Promises: every metric is defined once, with what reads it; `/metrics`, `duckraft.metrics` and the reference page are
-made of these definitions.
-Leaves to others: the format itself (prometheus-client).
+Each metric is defined once, with the function that reads it. `/metrics`, `duckraft.metrics` and the reference page are
+all generated from these definitions.
 """
 
 from __future__ import annotations
@@ -23,14 +22,14 @@ S = TypeVar("S")
 
 Labels = tuple[str, ...]
 Readings = Iterable[tuple[Labels, float | Figures]]
-"""Values of the labels, in their order, with what was measured for them; `Figures` for a histogram."""
+"""A reading pairs ordered label values with a number, or with `Figures` for a histogram."""
 
 _DOUBLINGS = range(6, 28)
-"""The bounds of a histogram's buckets, from 64 µs to 134 s, each twice the one before."""
+"""Histogram bucket bounds double from 64 µs to 134 s."""
 
 
 class MetricKind(StrEnum):
-    """As Prometheus calls them. COUNTER: only grows, while the process lives."""
+    """These are Prometheus's metric types. A COUNTER never decreases while the process runs."""
 
     COUNTER = "counter"
     GAUGE = "gauge"
@@ -39,9 +38,9 @@ class MetricKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Metric(Generic[S]):
-    """A metric of an `S`, such as the monitor or the gateway.
+    """A `Metric` is read from an `S`, such as the monitor or the gateway.
 
-    name: with its unit, a counter's with `_total`. help: what is measured. labels: their names; each takes few values.
+    `name` includes the unit, and ends in `_total` for a counter. Each of the `labels` must have low cardinality.
     """
 
     name: str
@@ -52,17 +51,17 @@ class Metric(Generic[S]):
 
 
 def alone(value: float) -> Readings:
-    """The reading of a metric without labels."""
+    """Return the reading of a metric without labels."""
     return [((), value)]
 
 
 def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
-    """What is measured now, as prometheus-client has it. What cannot be read has no values."""
+    """Read metrics as prometheus-client families. A metric that cannot be read has no samples."""
     found: list[Family] = []
     for metric in metrics:
         try:
             readings = list(metric.read(measured))
-        except Exception:  # A table that is dropped, a file of /proc that is not to be read: the others are.
+        except Exception:  # A dropped table or an unreadable /proc file must not fail the other metrics.
             log.debug("could not read %s", metric.name, exc_info=True)
             readings = []
         found.append(_family(metric, readings))
@@ -70,7 +69,7 @@ def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
 
 
 def _family(metric: Metric[S], readings: Readings) -> Family:
-    from prometheus_client import core  # Late: only who reads metrics needs it.
+    from prometheus_client import core  # Imported lazily: only reading metrics needs it.
 
     if metric.kind is MetricKind.HISTOGRAM:
         histogram = core.HistogramMetricFamily(metric.name, metric.help, labels=metric.labels)
@@ -92,7 +91,7 @@ def _buckets(figures: Figures) -> list[tuple[str, float]]:
 
 
 def exposition(found: Iterable[Family]) -> bytes:
-    """The text that Prometheus reads, in its format 0.0.4."""
+    """Render metrics in Prometheus's text format 0.0.4."""
     from prometheus_client import generate_latest
     from prometheus_client.registry import Collector, CollectorRegistry
 

@@ -1,8 +1,7 @@
-"""The monitor of a database: it is told of every statement that was run, and asked how the database is.
+"""The monitor receives every finished statement, and reports the database's statistics and metrics.
 
-Promises: whoever runs a statement never waits here, and what it costs is a few microseconds. It may be told of one
-anywhere, even where Python frees what nobody needs any more.
-Leaves to others: what else is measured (`Monitor.watch`), who sees it (`system_tables`, the HTTP server).
+Reporting a statement never blocks, costs a few microseconds, and is safe even in a finalizer. Other modules add metrics
+with `Monitor.watch`; `system_tables` and the HTTP server display them.
 """
 
 from __future__ import annotations
@@ -34,31 +33,31 @@ if TYPE_CHECKING:
 S = TypeVar("S")
 
 _TOGETHER = 32
-"""So many are counted at a time: that costs a third of counting each when it ends, between others' work."""
+"""Executions are aggregated in batches of this size, at a third of the cost of doing so one by one."""
 _FRESH_S = 1.0
-"""How old what a scraper is told may be: more frequent questions cost nothing."""
+"""The metrics text is cached this long, so that more frequent scrapes cost nothing."""
 
 
 class Monitor:
-    """Safe for threads. directory, node_of: as for `SlowQueries`."""
+    """A `Monitor` collects statistics and is thread-safe. Its arguments are passed to `SlowQueries`."""
 
     def __init__(self, directory: Path | None = None, node_of: Callable[[int], str] = str) -> None:
         self.slow_queries: SlowQueries = SlowQueries(directory, node_of)
         self.is_on = True
-        """Whether sessions tell it of their statements."""
+        """Sessions report their statements only while this is true."""
         self.traces: Traces | None = None
-        """Hears of all statements, too, if somebody wants them traced."""
+        """If tracing is enabled, this also receives every statement."""
         self.samples = Samples()
         self._finished: deque[Execution] = deque()
-        """Those that are not counted yet."""
+        """These executions are not aggregated yet."""
         self._lock = threading.Lock()
-        """Held while the figures change or are read. The thread of a statement does not wait for it."""
+        """This lock guards the statistics. A statement's thread never waits for it."""
         self._shapes = Shapes()
         self._tallies = Tallies()
         self._errors: Counter[str] = Counter()
         self._shards: Counter[int] = Counter()
         self.cluster_events: Counter[str] = Counter()
-        """How often each kind of them was noted."""
+        """This counts cluster events by kind."""
         self._sources: list[Callable[[], list[Family]]] = []
         self._text, self._text_at = b"", float("-inf")
         self._text_lock = threading.Lock()
@@ -68,9 +67,9 @@ class Monitor:
     def finish(
         self, execution: Execution, duration_s: float, waited_s: float = 0.0, *, at: float | None = None
     ) -> None:
-        """A statement has come to its end. The times are as `Execution` has them. at: when; None for now."""
+        """Record a statement that finished at `at` (None: now). `Execution` defines the durations."""
         if sys.is_finalizing():
-            return  # What is freed only now needs nothing that Python may have taken down.
+            return  # The interpreter may already have torn down what is needed below.
         execution.finished_at = time.time() if at is None else at
         execution.duration_s, execution.waited_s = duration_s, waited_s
         if duration_s >= self.slow_queries.threshold_s:
@@ -78,7 +77,7 @@ class Monitor:
         if self.traces is not None:
             self.traces.add(execution)
         self.samples.add(execution.statement, execution.parameters, execution.finished_at)
-        # It may wait here for a while: what is large does not.
+        # The execution may stay queued for a while, so drop its large parts.
         execution.statement = execution.statement[:LONGEST_TEXT]
         execution.parameters = execution.measure = None
         self._finished.append(execution)
@@ -89,7 +88,7 @@ class Monitor:
                 self._lock.release()
 
     def _count(self) -> None:
-        """Count those that have come to their end. The caller holds the lock."""
+        """Aggregate the queued executions. The caller holds the lock."""
         while self._finished:
             one = self._finished.popleft()
             self._tallies.add(self._shapes.of(one.statement), one)
@@ -105,44 +104,44 @@ class Monitor:
             yield self._tallies
 
     def statements(self, window: str = "") -> list[Figures]:
-        """The figures of statements, by shape. window: one of `tally.WINDOWS_S`; empty for all time."""
+        """Return statistics per statement shape. `window` is a key of `tally.WINDOWS_S`, or empty for all time."""
         with self._counted() as tallies:
             return tallies.figures(time.time(), window)
 
     def reset_statements(self) -> None:
-        """Let `statements` begin anew."""
+        """Reset the statistics that `statements` returns."""
         with self._counted() as tallies:
             tallies.reset(time.time())
 
     def kinds(self) -> dict[str, Figures]:
-        """The figures of all statements so far, by their kind."""
+        """Return cumulative statistics by statement kind."""
         with self._counted() as tallies:
             return {figures.shape.kind: figures for figures in tallies.kinds(time.time())}
 
     def errors(self) -> dict[str, int]:
-        """How many statements have failed so far, by SQLSTATE."""
+        """Return the number of failed statements by SQLSTATE."""
         with self._counted():
             return dict(self._errors)
 
     def shards(self) -> dict[int, int]:
-        """How many statements have needed each shard of the database so far."""
+        """Return the number of statements that have used each database shard."""
         with self._counted():
             return dict(self._shards)
 
     def close(self) -> None:
-        """The database is closed."""
+        """Close the slow query log."""
         self.slow_queries.close()
 
     def watch(self, metrics: Sequence[Metric[S]], measured: S) -> None:
-        """Have metrics of something read whenever the monitor is asked."""
+        """Register metrics to be read from `measured` at each collection."""
         self._sources.append(lambda: families(metrics, measured))
 
     def families(self) -> list[Family]:
-        """Everything that is measured, now."""
+        """Read all registered metrics."""
         return [family for source in self._sources for family in source()]
 
     def exposition(self) -> bytes:
-        """Everything that is measured, in Prometheus' text format 0.0.4; at most a second old."""
+        """Return all metrics in Prometheus's text format 0.0.4, at most one second old."""
         with self._text_lock:
             if time.monotonic() - self._text_at >= _FRESH_S:
                 self._text = exposition(self.families())

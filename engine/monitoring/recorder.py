@@ -1,7 +1,7 @@
-"""Counting while a statement runs: what each shard did, for EXPLAIN ANALYZE of changes and of streamed fragments, and
-how far each is, for those who wait.
+"""This module records per-shard costs and progress while a statement runs.
 
-Promises: costs next to nothing when nobody counts. Threads count too if they run in the context of their statement.
+EXPLAIN ANALYZE uses the costs for writes and streamed fragments. The overhead is negligible without an active recorder.
+Worker threads are recorded if they run in their statement's context.
 """
 
 from __future__ import annotations
@@ -16,40 +16,40 @@ from ..planner.costs import Cost, Periods, Step, StepState
 from .execution import Execution
 
 CHANGE = "change"
-"""The name under which a statement counts that changes data, which has no fragments."""
+"""A write has no fragments, so its work is recorded under this name."""
 
 _current: ContextVar[Recorder | None] = ContextVar("duckraft_recorder", default=None)
 
 
 class Recorder:
-    """The costs so far: by name (of a fragment, or `CHANGE`), by shard. Safe for threads."""
+    """A `Recorder` accumulates costs by name (a fragment or `CHANGE`) and shard. It is thread-safe."""
 
     def __init__(self) -> None:
         self.parts: dict[str, dict[int, Cost]] = {}
         self.periods: Periods = {}
         self.under_way: dict[Work, tuple[str, int]] = {}
-        """What is being done, with the name and the shard for which it counts."""
+        """This maps work in progress to its name and shard."""
         self._expected: dict[tuple[str, int], str] = {}
         self._lock = threading.Lock()
 
     def add(self, name: str, shard: int, cost: Cost) -> None:
-        """Add to what a shard did."""
+        """Add to a shard's cost."""
         with self._lock:
             shards = self.parts.setdefault(name, {})
             shards[shard] = shards[shard].plus(cost) if shard in shards else cost
 
     def note(self, name: str, shard: int, began: float) -> None:
-        """Work on a shard, which began then, ends now. Without the lock: work may end where Python frees it."""
+        """Record that work on a shard ends now. This takes no lock, because a finalizer may call it."""
         first, _ = self.periods.get((name, shard), (began, began))
         self.periods[name, shard] = min(began, first), time.time()
 
     def expect(self, name: str, nodes: Mapping[int, str]) -> None:
-        """There will be work on these shards. nodes: who does it, by shard; empty for this node."""
+        """Announce upcoming work. `nodes` maps each shard to its node, with an empty name for this node."""
         with self._lock:
             self._expected |= {(name, shard): node for shard, node in nodes.items()}
 
     def steps(self) -> list[Step]:
-        """How far the work on each shard is. Any thread may ask."""
+        """Return the progress on each shard. Any thread may call this."""
         with self._lock:
             finished = {
                 (name, shard): cost for name, part in self.parts.items() for shard, cost in part.items()
@@ -72,7 +72,7 @@ def _step(name: str, shard: int, node: str, finished: Cost | None, current: Work
 
 
 class Work:
-    """A piece of work that is being timed. rows, bytes: to be set by who does it; waited_s: time that was not work."""
+    """`Work` is a timed unit of work. The worker sets `rows` and `bytes`; `waited_s` is excluded from its time."""
 
     def __init__(self) -> None:
         self.rows = 0
@@ -81,7 +81,7 @@ class Work:
 
     @contextmanager
     def waiting(self) -> Iterator[None]:
-        """What happens inside is waiting for others."""
+        """Count the enclosed block as waiting time."""
         start = time.perf_counter()
         try:
             yield
@@ -91,7 +91,7 @@ class Work:
 
 @contextmanager
 def recording(execution: Execution | None = None) -> Iterator[Recorder]:
-    """Count what the statement does that this thread runs inside. execution: shows the counts from now on."""
+    """Record the statement that runs in the enclosed block, and expose the live counts in `execution`."""
     recorder = Recorder()
     if execution is not None:
         execution.costs, execution.periods, execution.steps = recorder.parts, recorder.periods, recorder.steps
@@ -103,14 +103,14 @@ def recording(execution: Execution | None = None) -> Iterator[Recorder]:
 
 
 def expect(name: str, nodes: Mapping[int, str]) -> None:
-    """The statement that this thread runs will work on these shards, see `Recorder.expect`."""
+    """Announce upcoming work to the current recorder, if any; see `Recorder.expect`."""
     recorder = _current.get()
     if recorder is not None:
         recorder.expect(name, nodes)
 
 
 def note_phases(phases: Sequence[tuple[str, float]]) -> None:
-    """A commit ends now, which had these phases, each with when it began."""
+    """Record the (name, start time) phases of a commit that ends now."""
     recorder = _current.get()
     if recorder is not None:
         ends = [*(began for _, began in phases[1:]), time.time()]
@@ -120,7 +120,7 @@ def note_phases(phases: Sequence[tuple[str, float]]) -> None:
 
 @contextmanager
 def work(name: str, shard: int) -> Iterator[Work]:
-    """What happens inside is work of this shard. shard: of the table for a fragment, of the database for a change."""
+    """Time the enclosed block as work on `shard`: a table shard for a fragment, a database shard for a write."""
     recorder = _current.get()
     done = Work()
     if recorder is None:

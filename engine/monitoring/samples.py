@@ -1,8 +1,9 @@
-"""A sample of the statements of the last minute, with their parameters: what the load on shards and keys is told from.
+"""This module samples the last minute's statements and parameters, to estimate the load on shards and keys.
 
-Promises: every statement of the same five seconds is as likely to be in it. One that is not taken costs an addition
-and two comparisons; memory is bounded whatever is run. Nobody waits here: where threads meet, one may go uncounted.
-Leaves to others: which tables and keys a statement names (`admin/measurements/uses.py`).
+All statements in a five-second slot are equally likely to be sampled. A skipped statement costs an addition and two
+comparisons, and memory is bounded. There are no locks, so a race may leave a statement uncounted.
+
+`admin/measurements/uses.py` finds the tables and keys in the samples.
 """
 
 from __future__ import annotations
@@ -27,14 +28,14 @@ _OF_A_SLOT = 40
 _PARAMETERS_MOST, _VALUE_LONGEST = 64, 256
 _SMALL = (int, float, Decimal, date, time, timedelta, UUID, type(None))
 _LEFT_OUT = object()
-"""In the place of a value that is too large to be kept. It equals no key."""
+"""This placeholder replaces a value that is too large to store. It equals no key."""
 
-_chance = random.Random()  # Not the module's own, which the embedding program may have seeded.
+_chance = random.Random()  # The embedding program may have seeded the global generator.
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A statement. rate: for how many statements a second it stands. age_s: how long ago it has ended."""
+    """This sampled statement represents `rate` statements per second, and finished `age_s` ago."""
 
     statement: str
     parameters: Parameters
@@ -44,7 +45,10 @@ class Sample:
 
 @dataclass(slots=True)
 class _Slot:
-    """Five seconds. next: the count at which one is taken again. kept: text, parameters, and when it has ended."""
+    """A `_Slot` is the reservoir for five seconds.
+
+    `next` is the count at which to sample again. `kept` has each sample's text, parameters and finish time.
+    """
 
     begins_at: float
     ends_at: float
@@ -54,14 +58,14 @@ class _Slot:
 
 
 class Samples:
-    """Of one database. Safe for threads. Moments are in seconds since 1970."""
+    """`Samples` samples one database's statements. It is thread-safe, and times are Unix seconds."""
 
     def __init__(self) -> None:
         self._slot = _Slot(0.0, 0.0)
         self._slots: deque[_Slot] = deque(maxlen=round(WINDOW_S / _SLOT_S) + 1)
 
     def add(self, statement: str, parameters: Parameters, at: float) -> None:
-        """A statement has ended."""
+        """Count a finished statement, and possibly sample it."""
         slot = self._slot
         if at >= slot.ends_at:
             slot = self._begin(at)
@@ -74,7 +78,7 @@ class Samples:
             _take(slot, (statement[:LONGEST_TEXT], _small(parameters), at))
 
     def taken(self, now: float) -> list[Sample]:
-        """Those of the last minute. Their rates add up to that of all statements, since the first of them."""
+        """Return the last minute's samples. Their rates sum to the total statement rate since the first one."""
         slots = [slot for slot in self._slots.copy() if now - WINDOW_S <= slot.begins_at <= now]
         span_s = max(_SLOT_S, now - slots[0].begins_at) if slots else WINDOW_S
         return [
@@ -91,7 +95,7 @@ class Samples:
 
 
 def _take(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
-    """Keep a statement, and draw how many are passed over: the n-th of a full slot is due once in n / 40 times."""
+    """Store a sample and draw how many statements to skip, so that the n-th is sampled with probability 40/n."""
     if len(slot.kept) < _OF_A_SLOT:
         slot.kept.append(one)
     else:
@@ -102,7 +106,7 @@ def _take(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
 
 
 def _small(parameters: Parameters) -> Parameters:
-    """A copy, since the caller may use its list again, without what is large."""
+    """Copy the parameters, which the caller may reuse, and omit large values."""
     if isinstance(parameters, Mapping):
         return {name: _value(value) for name, value in islice(parameters.items(), _PARAMETERS_MOST)}
     if isinstance(parameters, (list, tuple)):

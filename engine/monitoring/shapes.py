@@ -1,7 +1,7 @@
-"""What statements have in common that differ in values only: one fingerprint, one text, one kind.
+"""This module normalizes statements that differ only in values to one shape: a fingerprint, text and kind.
 
-Promises: bounded memory, whatever is sent. A text that comes again costs one look-up, one with other literals a few
-microseconds. Statements that differ in how long a list of values is are one shape: `IN (…)`, `VALUES …`.
+Memory is bounded. A repeated text costs one lookup, and one with new literals a few microseconds. The length of a value
+list, as in `IN (…)` or `VALUES …`, does not affect the shape.
 """
 
 from __future__ import annotations
@@ -15,9 +15,9 @@ from ..parser.fingerprint import fingerprint
 from ..parser.lexer import Kind, scan
 
 LONGEST_TEXT = 2048
-"""Characters; what stands behind them does not part statements from each other."""
+"""Only this many leading characters determine a statement's shape."""
 MOST_TEXTS = 5000
-"""How many texts are remembered."""
+"""The cache holds this many texts."""
 
 _VALUES = frozenset({Kind.STRING, Kind.NUMBER, Kind.PARAMETER, Kind.UNFINISHED})
 _LIST = regex(r"(?<=in)\s*\(\?(?:\s*,\s*\?)+\s*\)", re.IGNORECASE)
@@ -27,7 +27,7 @@ _AROUND_SYMBOLS = regex(r"\s*([^\w\s])\s*")
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """A shape of statements. statement: its text, with `?` for each value. kind: as `classify` has it."""
+    """A `Shape` is a normalized statement with `?` for each value. `kind` comes from `classify`."""
 
     fingerprint: str
     statement: str
@@ -35,13 +35,13 @@ class Shape:
 
 
 class Shapes:
-    """Finds the shape of a text. One thread at a time."""
+    """`Shapes` caches the shapes of statement texts. It is not thread-safe."""
 
     def __init__(self) -> None:
         self._known: BoundedCache[str, Shape] = BoundedCache(MOST_TEXTS)
 
     def of(self, text: str) -> Shape:
-        """The shape of a statement."""
+        """Return a statement's shape."""
         known = self._known.get(text)
         if known is not None:
             return known
@@ -55,8 +55,8 @@ class Shapes:
 
 
 def shape_of(text: str) -> Shape:
-    """The shape of a statement, found out by reading all of it."""
-    from hashlib import blake2b  # Late: OpenSSL comes with it.
+    """Compute a statement's shape by lexing its whole text."""
+    from hashlib import blake2b  # Imported lazily: it loads OpenSSL.
 
     pieces: list[str] = []
     end = 0

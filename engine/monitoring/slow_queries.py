@@ -1,11 +1,13 @@
-"""The slow-query log: statements that took longer than a threshold, with what helps to find out why.
+"""The slow query log records statements that exceed a threshold, with diagnostic details.
 
-The last ones are in memory, for `duckraft.slow_queries`. All go to a file of JSON Lines beside the database, and to the
-log `duckraft.slow_queries` of the process.
-Promises: no statement waits for the file or the log, or fails because of them: a thread writes, and what it cannot keep
-up with, or a full disk does not take, is counted as lost. What each part of a query over several shards has cost is
-measured once one like it was slow: to measure all would cost some percent.
-Leaves to others: how long a statement took (`monitor.py`), settings (`gateway/setting_macros.py`).
+Recent entries stay in memory for `duckraft.slow_queries`. All go to a JSON Lines file in the data directory and to the
+logger `duckraft.slow_queries`.
+
+Logging never blocks or fails a statement. A background thread writes the entries, and those dropped by overload or a
+full disk count as lost. A multi-shard query is profiled only after one of the same shape was slow, because profiling
+all would cost several percent.
+
+`monitor.py` supplies the durations, and `gateway/setting_macros.py` the settings.
 """
 
 from __future__ import annotations
@@ -35,7 +37,7 @@ log = logger("duckraft.slow_queries")
 
 FILE = "slow_queries.jsonl"
 FILES = 5
-"""How many files are put aside."""
+"""This many rotated files are retained."""
 MAX_BYTES = 16 * 1024 * 1024
 REMEMBERED = 500
 
@@ -45,7 +47,7 @@ _LONGEST_TEXT = 10_000
 _MOST_WAITING = 1000
 _MOST_SHAPES = 1000
 _CLOSE_S = 5.0
-"""How long the end of the database waits for a disk that does not answer."""
+"""Shutdown waits at most this long for a stalled disk."""
 
 _short = Repr()
 _short.maxtuple = _short.maxlist = _short.maxdict = 50
@@ -54,12 +56,13 @@ _short.maxstring = _short.maxother = _short.maxlong = 200
 
 @dataclass(frozen=True, slots=True)
 class SlowQuery:
-    """A row of `duckraft.slow_queries`.
+    """This is a row of `duckraft.slow_queries`.
 
-    wait_ms: how long it has waited for locks. parameters: shortened; None if there were none, or they are masked, as
-    those of statements that may carry secrets always are. plan: as EXPLAIN ANALYZE shows it; None for what is no query.
-    shards_ms: the work of all threads on each shard, where it was done apart. error: the SQLSTATE with which it has
-    failed.
+    - `wait_ms` is the time spent waiting for locks.
+    - `parameters` is abbreviated, or None if absent or masked. Statements that may contain secrets are always masked.
+    - `plan` is in EXPLAIN ANALYZE format, or None if the statement is not a query.
+    - `shards_ms` sums the work of all threads per shard, where that was measured separately.
+    - `error` is the SQLSTATE if the statement failed.
     """
 
     finished_at: datetime
@@ -76,10 +79,10 @@ class SlowQuery:
 
 
 class SlowQueries:
-    """directory: of the database; None for one in memory. node_of: as for `explain`. Safe for threads.
+    """`SlowQueries` is the thread-safe slow query log.
 
-    threshold_s: from which duration on a statement is slow; infinity for none. masks_values: whether values in
-    statements, parameters and plans are left out.
+    `directory` is the data directory, or None for an in-memory database. `node_of` is passed to `explain`. A
+    `threshold_s` of infinity disables the log. `masks_values` omits values from statements, parameters and plans.
     """
 
     def __init__(self, directory: Path | None, node_of: Callable[[int], str]) -> None:
@@ -87,9 +90,9 @@ class SlowQueries:
         self.masks_values = False
         self.count = 0
         self.lost = 0
-        """How many were not written to the file or the log."""
+        """This counts the entries that did not reach the file or the logger."""
         self._shapes: BoundedCache[str, None] = BoundedCache(_MOST_SHAPES)
-        """Of those that were slow lately, as `_shape_of` has them."""
+        """These are the `_shape_of` keys of recent slow statements."""
         self._node_of = node_of
         self._file = None if directory is None else JsonLines(directory / FILE, MAX_BYTES, FILES)
         self._last: deque[SlowQuery] = deque(maxlen=REMEMBERED)
@@ -98,15 +101,15 @@ class SlowQueries:
         self._starting = threading.Lock()
 
     def entries(self) -> list[SlowQuery]:
-        """The last ones, the oldest first."""
+        """Return the recent entries, oldest first."""
         return list(self._last)
 
     def was_slow(self, statement: str) -> bool:
-        """Whether one was slow lately that differs from this in values only."""
+        """Return whether a statement of the same shape was slow recently."""
         return bool(self._shapes) and _shape_of(statement) in self._shapes
 
     def add(self, one: Execution) -> None:
-        """A statement was slow."""
+        """Log a slow statement."""
         self._shapes[_shape_of(one.statement)] = None
         entry = self._entry(one)
         self.count += 1
@@ -118,11 +121,11 @@ class SlowQueries:
         if self._writer is None and self._starting.acquire(blocking=False):
             try:
                 self._writer = start_thread(self._write, name="duckraft-slow-queries", daemon=True)
-            except OperationalError:  # The next slow statement tries again; this one has done its work.
+            except OperationalError:  # Do not fail a finished statement. The next slow one retries.
                 self._starting.release()
 
     def close(self) -> None:
-        """Write what waits."""
+        """Flush the queued entries and stop the writer."""
         if self._writer is not None:
             self._waiting.put(None)
             self._writer.join(_CLOSE_S)
@@ -146,8 +149,9 @@ class SlowQueries:
         )
 
     def _explained(self, one: Execution, costs: Costs) -> str | None:
-        """The plan as EXPLAIN ANALYZE shows it; in short where none was made, or its texts may have values."""
-        from ..planner.explain import TIERS, explain  # Late: most databases begin without slow queries.
+        """Return the plan in EXPLAIN ANALYZE format, or only its tier if there is no plan or values are masked."""
+        # Imported lazily: most databases start without slow queries.
+        from ..planner.explain import TIERS, explain
 
         if one.plan is None or self.masks_values or MASK in one.statement:
             return None if one.tier is None else TIERS[one.tier]
@@ -177,7 +181,7 @@ def _shape_of(statement: str) -> str:
 
 
 def _costs(one: Execution) -> Costs:
-    """What a statement has cost."""
+    """Return a statement's costs, including its planning and execution time."""
     planning_ms, duration_ms = one.planning_s * 1000, one.duration_s * 1000
     measured = Costs(0, 0, 0, one.costs) if one.measure is None else one.measure()
     return replace(
@@ -186,7 +190,7 @@ def _costs(one: Execution) -> Costs:
 
 
 def _shards_ms(one: Execution, costs: Costs) -> dict[int, float]:
-    """The work that was done on each shard of the database."""
+    """Return the milliseconds of work per database shard."""
     if one.tier is Tier.ROUTE:
         return dict.fromkeys(one.shards, round(one.duration_s * 1000, 3))
     found: dict[int, float] = {}

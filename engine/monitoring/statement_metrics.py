@@ -1,4 +1,4 @@
-"""The metrics of statements: how many, how fast, how many fail, what they need."""
+"""This module defines the statement metrics: counts, latency, errors and resource use."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def _shards(monitor: Monitor) -> Readings:
 
 
 def _by_kind(figure: Callable[[Figures], float | Figures]) -> Callable[[Monitor], Readings]:
-    """Reads a figure of each kind of statement."""
+    """Return a reader that reports one statistic for each statement kind."""
     return lambda monitor: [((kind,), figure(figures)) for kind, figures in monitor.kinds().items()]
 
 

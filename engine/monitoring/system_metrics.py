@@ -1,4 +1,4 @@
-"""The metrics of the process and of its machine, read by psutil when somebody asks."""
+"""This module defines process and host metrics, which psutil reads on demand."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 @cache
 def _process(number: int) -> psutil.Process:
-    import psutil  # Late: only who reads metrics needs it.
+    import psutil  # Imported lazily: only reading metrics needs it.
 
     return psutil.Process(number)
 
 
 def _this() -> psutil.Process:
-    return _process(os.getpid())  # It may have been forked.
+    return _process(os.getpid())  # The process may have forked.
 
 
 def _process_cpu(_: Path | None) -> Readings:

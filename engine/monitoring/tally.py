@@ -1,7 +1,7 @@
-"""Figures of statements by their shape: of all time, and of the last minute, hour and day.
+"""This module aggregates statement statistics by shape, for all time and for the last minute, hour and day.
 
-Promises: bounded memory, whatever is run. Where there are too many shapes, those that took the least time together are
-added up by their kind, so that sums stay right.
+Memory is bounded. With too many shapes, those with the least total time are merged by statement kind, so totals stay
+correct.
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from .figures import Figures
 from .shapes import Shape
 
 MOST_SHAPES = 5000
-"""Of all time."""
+"""The all-time statistics track at most this many shapes."""
 MOST_OF_A_WINDOW = 500
-"""In each part of a window."""
+"""Each slice of a window tracks at most this many shapes."""
 
 WINDOWS_S = {"minute": 60, "hour": 3600, "day": 86_400}
-"""How far back each window goes, by its name."""
+"""This maps each window's name to its length."""
 _PARTS = 12
 _STEP_S = WINDOWS_S["minute"] / _PARTS
 
 
 class Tally:
-    """Figures by shape. most: how many shapes have figures of their own. One thread at a time."""
+    """A `Tally` holds statistics for up to `most` shapes. It is not thread-safe."""
 
     def __init__(self, most: int) -> None:
         self._most = most
@@ -36,21 +36,21 @@ class Tally:
         (self._figures.get(shape.fingerprint) or self._new(shape)).add(one)
 
     def merge(self, other: Tally) -> None:
-        """Count all that another has counted."""
+        """Add all statistics of another tally."""
         for figures in other.figures():
             self.merge_one(figures)
 
     def merge_one(self, figures: Figures, shape: Shape | None = None) -> None:
-        """Count what these have counted. shape: under which, if not under theirs."""
+        """Add statistics under `shape`, which defaults to their own."""
         shape = shape or figures.shape
         (self._figures.get(shape.fingerprint) or self._new(shape)).merge(figures)
 
     def figures(self) -> Collection[Figures]:
-        """Those of each shape, and of the others."""
+        """Return the statistics of each shape, including the overflow shapes."""
         return self._figures.values()
 
     def copied(self) -> list[Figures]:
-        """The same figures, which nobody else changes."""
+        """Return a private copy of the statistics."""
         copies = Tally(self._most)
         copies.merge(self)
         return list(copies.figures())
@@ -62,7 +62,7 @@ class Tally:
         return figures
 
     def _drop_half(self) -> None:
-        """Add up those that took the least time, so that there is room."""
+        """Merge the half of the shapes with the least total time into overflow shapes."""
         known = sorted(self._figures.values(), key=lambda one: one.total_s, reverse=True)
         self._figures = {one.shape.fingerprint: one for one in known[: self._most // 2]}
         for figures in known[self._most // 2 :]:
@@ -70,27 +70,27 @@ class Tally:
 
 
 def others_of(kind: str) -> Shape:
-    """The shape under which statements of a kind are added up that have no figures of their own."""
+    """Return the overflow shape for statements of a kind that are not tracked individually."""
     return Shape(f"other {kind}", f"(other statements: {kind})", kind)
 
 
 class _Window:
-    """The last `length_s` seconds, in parts."""
+    """A `_Window` is a sliding window of `length_s` seconds, divided into slices."""
 
     def __init__(self, length_s: float) -> None:
         self._length_s = length_s
         self._parts: deque[tuple[float, Tally]] = deque()
-        """When each begins, and what it has."""
+        """Each slice has a start time and a tally."""
 
     def add(self, begun_at: float, tally: Tally) -> None:
-        """Count what was counted from a moment on, for less than a part."""
+        """Add a tally that began at `begun_at` and spans less than one slice."""
         if not self._parts or begun_at >= self._parts[-1][0] + self._length_s / _PARTS:
             self._parts.append((begun_at, Tally(MOST_OF_A_WINDOW)))
         self._parts[-1][1].merge(tally)
         self._forget(begun_at)
 
     def merge_into(self, tally: Tally, now: float) -> None:
-        """Count there what the window has now."""
+        """Add the window's current statistics to `tally`."""
         self._forget(now)
         for _, part in self._parts:
             tally.merge(part)
@@ -101,15 +101,15 @@ class _Window:
 
 
 class Tallies:
-    """What the statements of a database add up to. One thread at a time.
+    """`Tallies` holds all statement statistics of a database. It is not thread-safe.
 
-    An execution is counted once; every few seconds what was counted is added to the sums. Whoever asks gets figures of
-    his own. now: in seconds since 1970.
+    Each execution is counted once, in a buffer that is merged into the totals every few seconds. Callers get private
+    copies. `now` is in Unix seconds.
     """
 
     def __init__(self) -> None:
         self._latest, self._begun_at = Tally(MOST_OF_A_WINDOW), 0.0
-        """What was counted since that moment, and is in no sum yet."""
+        """This buffer has the executions since `_begun_at`, which are not in the totals yet."""
         self._kinds = Tally(MOST_SHAPES)
         self._clear()
 
@@ -124,12 +124,12 @@ class Tallies:
         self._latest.add(shape, one)
 
     def reset(self, now: float) -> None:
-        """Begin anew. The figures by kind go on: they are counters of Prometheus."""
+        """Reset the statistics, except those by kind, which are Prometheus counters."""
         self._settle(now)
         self._clear()
 
     def figures(self, now: float, window: str = "") -> list[Figures]:
-        """The figures of each shape: in one of `WINDOWS_S`, or since the last `reset`."""
+        """Return statistics per shape for one of `WINDOWS_S`, or since the last `reset`."""
         self._settle(now)
         if not window:
             return self._all.copied()
@@ -138,12 +138,12 @@ class Tallies:
         return list(found.figures())
 
     def kinds(self, now: float) -> list[Figures]:
-        """The figures of each kind of statement, since the start."""
+        """Return statistics per statement kind since startup."""
         self._settle(now)
         return self._kinds.copied()
 
     def _settle(self, now: float) -> None:
-        """Add what was counted lately to the sums, and begin to count what follows."""
+        """Merge the buffer into the totals, and start a new one."""
         latest, begun_at = self._latest, self._begun_at
         self._begun_at = now
         if not latest.figures():

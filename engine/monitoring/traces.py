@@ -1,10 +1,10 @@
-"""Traces for OpenTelemetry: a span for each statement, and below it one for each part of it that was timed apart: the
-fragments and changes on each shard, the phases of its commit.
+"""This module creates an OpenTelemetry span for each statement.
 
-Promises: no statement waits for a span: a thread makes them, and what it cannot keep up with is counted as lost. Spans
-have no values of statements, and are bounded. A statement belongs to the trace that a comment in it names, as programs
-write it that use sqlcommenter: `/*traceparent='00-…-…-01'*/`.
-Leaves to others: where spans go, and which of them (`duckraft.proxy.tracing`).
+Child spans cover its separately timed parts: fragments and writes per shard, and commit phases. A background thread
+creates the spans, so statements never wait; overflow counts as lost. Spans are bounded in size and contain no values. A
+statement joins the trace named in a sqlcommenter comment: `/*traceparent='00-…-…-01'*/`.
+
+`duckraft.proxy.tracing` configures sampling and export.
 """
 
 from __future__ import annotations
@@ -32,19 +32,19 @@ if TYPE_CHECKING:
     from .execution import Execution
 
 MOST_PARTS = 100
-"""So many parts of a statement have spans: the first ones."""
+"""A statement gets at most this many child spans."""
 _MOST_WAITING = 10_000
 _TOGETHER_S = 0.25
-"""Spans are made this often: to wake the thread for each would cost its statement several times as much."""
+"""Spans are created in batches at this interval. Waking the thread per statement would cost several times more."""
 _CLOSE_S = 5.0
 _TAIL = 500
-"""Characters at the end of a statement, where its trace is named."""
+"""This many trailing characters of a statement are searched for `traceparent`."""
 _PARENT = re.compile(r"\btraceparent='([0-9a-f-]{55})'")
 _OPERATION = re.compile(r"\w{1,20}")
 
 
 class Traces:
-    """Safe for threads. lost: how many statements have no span since there were too many."""
+    """`Traces` turns executions into spans and is thread-safe. `lost` counts those dropped by overload."""
 
     def __init__(self, tracer: Tracer) -> None:
         self.lost = 0
@@ -55,7 +55,7 @@ class Traces:
         self._maker = start_thread(self._make, name="duckraft-traces", daemon=True)
 
     def add(self, one: Execution) -> None:
-        """A statement has come to its end."""
+        """Queue a finished statement for tracing."""
         if len(self._waiting) >= _MOST_WAITING:
             self.lost += 1
             return
@@ -63,7 +63,7 @@ class Traces:
         self._waiting.append((one, one.statement[-_TAIL:], costs))
 
     def close(self) -> None:
-        """Make the spans of what was added before."""
+        """Create the spans of all queued statements, and stop the thread."""
         self._closing.set()
         self._maker.join(_CLOSE_S)
 
@@ -77,7 +77,7 @@ class Traces:
     def _trace(self, one: Execution, tail: str, costs: Costs | None) -> None:
         shape = self._shapes.of(one.statement)
         operation = _OPERATION.search(shape.statement)
-        # What is no SQL may begin with anything; names of spans are to be few.
+        # Invalid SQL may start with any word, and span names must have low cardinality.
         name = "statement" if operation is None or one.error == "42601" else operation[0].upper()
         rows = "db.response.returned_rows" if shape.kind == StatementKind.QUERY else "duckraft.rows"
         span = self._tracer.start_span(
@@ -108,9 +108,9 @@ class Traces:
 def _parts(
     one: Execution, costs: Costs | None
 ) -> Iterator[tuple[str, int | None, tuple[float, float], Cost | None]]:
-    """Parts of a statement, its commit first: name, shard, when they were worked on, what they have cost.
+    """Yield (name, shard, period, cost) for each part of a statement, commit phases first.
 
-    costs: of those that DuckDB has done together, each a little at a time: while the statement ran.
+    `costs` covers the fragments that DuckDB interleaved in one query, whose period is the whole execution.
     """
     for (name, shard), period in sorted(one.periods.items(), key=lambda part: part[0][1] is not None):
         yield name, shard, period, None if shard is None else one.costs.get(name, {}).get(shard)
@@ -139,7 +139,7 @@ def _attributes(one: Execution) -> dict[str, AttributeValue]:
 
 
 def _parent(tail: str) -> Context:
-    """The trace to which a statement belongs that ends so; an empty context begins one."""
+    """Return the trace context named in a statement's tail, or an empty context that starts a new trace."""
     found = _PARENT.search(tail)
     carrier = {} if found is None else {"traceparent": found[1]}
     return TraceContextTextMapPropagator().extract(carrier, Context())

@@ -1,7 +1,7 @@
-"""Calls of PostgreSQL's advisory locks, from text to a value: `SELECT pg_advisory_lock(42)`.
+"""This module parses calls of PostgreSQL's advisory lock functions, such as `SELECT pg_advisory_lock(42)`.
 
-DuckDB has no functions that wait, so such a call is a statement of its own. Its arguments are expressions of any kind.
-Leaves to others: the values of the arguments, and what the calls do (`commands/locks.py`).
+DuckDB has no blocking functions, so each call must be a separate statement. Its arguments may be any expressions.
+`commands/locks.py` evaluates them and executes the call.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ from .reader import Piece, Reader
 
 
 class Scope(Enum):
-    """Until when an advisory lock is held."""
+    """The scope determines how long an advisory lock is held."""
 
     SESSION = "session"
     TRANSACTION = "transaction"
 
 
 class AdvisoryAction(Enum):
-    """What a call of a `pg_advisory_…` function does."""
+    """These are the actions of the `pg_advisory_…` functions."""
 
     LOCK = "lock"
     TRY = "try"
@@ -34,7 +34,7 @@ class AdvisoryAction(Enum):
 
 @dataclass(frozen=True, slots=True)
 class AdvisoryCall:
-    """`SELECT pg_advisory_lock(…)`. arguments: none, one key, or two; column: what the result's column is called."""
+    """This is a parsed advisory lock call with zero to two key `arguments`. `column` names its result."""
 
     action: AdvisoryAction
     scope: Scope
@@ -44,7 +44,7 @@ class AdvisoryCall:
 
     @property
     def result(self) -> Column:
-        """The column of its one row."""
+        """Return the column of the call's single result row."""
         answers = self.action in (AdvisoryAction.TRY, AdvisoryAction.UNLOCK)
         return Column(self.column, "BOOLEAN" if answers else "VARCHAR")
 
@@ -57,14 +57,14 @@ _MAY_BE_ADVISORY = re.compile(r"\bpg_(?:try_)?advisory_", re.IGNORECASE)
 
 
 def may_be_advisory(text: str) -> bool:
-    """Whether a text has the name of such a function in it."""
+    """Return whether a text mentions an advisory lock function."""
     return _MAY_BE_ADVISORY.search(text) is not None
 
 
 def parse_advisory(text: str) -> AdvisoryCall | None:
-    """`SELECT pg_advisory_lock(42)` and its like; None for a statement that calls none of these functions.
+    """Parse an advisory lock call, or return None if the statement has none.
 
-    Raises NotSupportedError for a call anywhere else in a statement, ProgrammingError for a wrong number of arguments.
+    Raises NotSupportedError for a call inside a larger statement, and ProgrammingError for a wrong argument count.
     """
     if not may_be_advisory(text):
         return None
@@ -90,7 +90,7 @@ def _function_at(lexemes: list[Lexeme], index: int) -> re.Match[str] | None:
 
 
 def _whole_statement(text: str, lexemes: list[Lexeme], at: int) -> AdvisoryCall | None:
-    """The call at `at`, if the statement is nothing but SELECT, the call, and a name for its column."""
+    """Return the call at `at` if the statement is only SELECT, that call and an optional alias; otherwise None."""
     found = _function_at(lexemes, at)
     closing = matching_parenthesis(lexemes, at + 1)
     before = [lexeme.identifier.lower() for lexeme in lexemes[:at]]
@@ -123,7 +123,7 @@ def _action(found: re.Match[str]) -> AdvisoryAction:
 
 
 def _arguments(text: str, lexemes: list[Lexeme]) -> tuple[Piece, ...]:
-    """The expressions between the commas of a call."""
+    """Split a call's argument list into expressions."""
     if not lexemes:
         return ()
     start, end = lexemes[0].start, lexemes[-1].end

@@ -73,47 +73,47 @@ _OF_COLUMN = {
 
 @dataclass(frozen=True, slots=True)
 class Alteration:
-    """It holds the parts of an ALTER. Those that its action does not have are empty."""
+    """An `Alteration` holds the parts of an ALTER. Parts that its action does not have are empty."""
 
     text: str
     object_kind: str = ""
     table: tuple[str, ...] = ()
     action: Action = Action.OTHER
     path: tuple[str, ...] = ()
-    """The name of a constraint, or that of a column followed by those of nested fields."""
+    """This is a constraint name, or a column name followed by nested field names."""
     new_name: str = ""
     new_name_sql: str = ""
-    """The same as an identifier, which is quoted if the user has quoted it."""
+    """This is `new_name` as an SQL identifier, quoted if the user quoted it."""
     is_conditional: bool = False
-    """Whether the action has IF [NOT] EXISTS."""
+    """This is true if the action has IF [NOT] EXISTS."""
     cascades: bool = False
     item: list[Lexeme] = field(default_factory=list)
-    """The added column or constraint, as in a CREATE TABLE."""
+    """This is the added column or constraint, in CREATE TABLE syntax."""
     type: Sequence[Lexeme] = ()
-    """The new type, with its collation. It may be omitted before USING."""
+    """This is the new type with its collation. It may be omitted before USING."""
     using: Lexeme | None = None
     expression: Sequence[Lexeme] = ()
-    """What follows USING or SET DEFAULT."""
+    """This is the expression after USING or SET DEFAULT."""
     arguments_at: int = 0
-    """The index of the lexeme at which options, a replication mode or a sort key begin."""
+    """Options, a replication mode or a sort key begin at this lexeme index."""
 
     @property
     def is_field(self) -> bool:
-        """Whether the action applies to a field of a struct."""
+        """Return whether the action applies to a field of a struct."""
         return len(self.path) > 1
 
     @property
     def renamed_column(self) -> tuple[str, str] | None:
-        """The old and the new name, if a whole column is renamed."""
+        """Return the old and new name if a whole column is renamed, otherwise None."""
         return (self.path[0], self.new_name) if self.column_of(Action.RENAME_COLUMN) else None
 
     @property
     def renamed_table(self) -> str | None:
-        """The new name of RENAME TO."""
+        """Return the new name of RENAME TO, or None for other actions."""
         return self.new_name if self.action is Action.RENAME else None
 
     def column_of(self, action: Action) -> str | None:
-        """Return the lowercase name of the column, if this action is applied to all of it."""
+        """Return the lowercase column name if the statement applies `action` to a whole column, otherwise None."""
         return self.path[0].lower() if self.action is action and not self.is_field else None
 
     def position(self, index: int) -> int:
@@ -126,7 +126,7 @@ class Alteration:
 
     @property
     def uncollated_type(self) -> str:
-        """The new type as a CAST accepts it."""
+        """Return the new type without its collation, as CAST accepts it."""
         return self.sql(self.type[: find_word(self.type, "COLLATE")])
 
 

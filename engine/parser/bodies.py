@@ -1,4 +1,4 @@
-"""The queries and expressions that a CREATE VIEW or CREATE MACRO stores."""
+"""This module locates the queries and expressions that CREATE VIEW and CREATE MACRO store."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from .references import Reference, Sort, references
 
 @dataclass(frozen=True, slots=True)
 class Body:
-    """start, end: in the text. is_query: rather than an expression."""
+    """A `Body` is the text span of a stored query or, if `is_query` is false, an expression."""
 
     start: int
     end: int
@@ -23,8 +23,10 @@ class Body:
 
 
 def definition_kind(text: str, object_kind: str) -> str:
-    """The kind under which the catalog keeps what a CREATE makes: macros that give a table are one of their own, as in
-    DuckDB. object_kind: the word for it in the text."""
+    """Return the catalog kind for a CREATE whose keyword is `object_kind`.
+
+    Table macros are a separate kind, as in DuckDB.
+    """
     if object_kind not in ("MACRO", "FUNCTION"):
         return object_kind
     words = [lexeme.upper for lexeme in significant(text)]
@@ -32,7 +34,7 @@ def definition_kind(text: str, object_kind: str) -> str:
 
 
 def bodies(kind: str, text: str) -> list[Body]:
-    """Those of a CREATE. kind: `VIEW`, `MACRO` or `MACRO TABLE`; others have none."""
+    """Return the bodies of a CREATE. Only the kinds `VIEW`, `MACRO` and `MACRO TABLE` have any."""
     if kind.startswith("MACRO"):
         return macro_bodies(text)
     view = view_body(text) if kind == "VIEW" else None
@@ -40,7 +42,7 @@ def bodies(kind: str, text: str) -> list[Body]:
 
 
 def view_body(text: str) -> Body | None:
-    """The query of a CREATE VIEW: what stands behind its first AS outside of parentheses."""
+    """Locate the query of a CREATE VIEW, which follows its first top-level AS."""
     lexemes = significant(text)
     index = find_word(lexemes, "AS")
     return None if index is None else _body(lexemes, index + 1, len(lexemes), is_query=True)
@@ -58,7 +60,7 @@ def enum_query(text: str) -> Body | None:
 
 
 def view_query(text: str) -> str:
-    """The query of a CREATE VIEW, with the names that the view gives its columns."""
+    """Return the query of a CREATE VIEW with the view's column names applied."""
     reader, body = Reader(text), view_body(text)
     if body is None:
         return text
@@ -68,7 +70,7 @@ def view_query(text: str) -> str:
 
 
 def qualified(query: str, schema_of: Callable[[str], str]) -> str:
-    """A query with a schema before the bare name of each relation, so that no CTE around it can hide one."""
+    """Schema-qualify the relation names in a query, so that no enclosing CTE can shadow them."""
     for one in reversed(references(significant(query)).names):
         if one.sort is Sort.RELATION and len(one.name) == 1 and (schema := schema_of(one.name[0])):
             name = f"{quote_identifier(schema)}.{quote_identifier(one.name[0])}"
@@ -77,7 +79,7 @@ def qualified(query: str, schema_of: Callable[[str], str]) -> str:
 
 
 def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
-    """A call of a macro as a query; None unless it passes a constant to each parameter, by position."""
+    """Expand a macro call into a query. Return None unless each parameter gets a positional constant."""
     found, parameters, values = macro_bodies(definition), _listed(definition), _listed(caller[call.end :])
     are_plain = all(len(one) == 1 for one in parameters) and all(map(_is_constant, values))
     if len(found) != 1 or len(parameters) != len(values) or not are_plain:
@@ -96,7 +98,7 @@ def expanded_call(definition: str, caller: str, call: Reference) -> str | None:
 
 
 def _listed(text: str) -> list[list[Lexeme]]:
-    """The items in the first parentheses of a text."""
+    """Return the comma-separated items in a text's first parentheses."""
     reader = Reader(text)
     opening = next(at for at in range(reader.end) if reader.symbol(at) == "(")
     return [
@@ -105,7 +107,7 @@ def _listed(text: str) -> list[list[Lexeme]]:
 
 
 def _is_constant(value: Sequence[Lexeme]) -> bool:
-    """Such as `$1`, `-1` or `DATE '2026-01-01'`."""
+    """Return whether lexemes form a constant such as `$1`, `-1` or `DATE '2026-01-01'`."""
     return (
         0 < len(value) <= 2
         and value[-1].kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER)
@@ -114,7 +116,7 @@ def _is_constant(value: Sequence[Lexeme]) -> bool:
 
 
 def macro_bodies(text: str) -> list[Body]:
-    """What a CREATE MACRO gives, for each of its lists of parameters."""
+    """Return the body of each overload in a CREATE MACRO."""
     lexemes = significant(text)
     found: list[Body] = []
     index = find_word(lexemes, "AS")
@@ -136,7 +138,7 @@ def _body(lexemes: Sequence[Lexeme], start: int, end: int, *, is_query: bool) ->
 
 
 def _next_overload(lexemes: list[Lexeme], start: int, *, is_query: bool) -> int | None:
-    """The index of the AS behind the next list of parameters: `, (a, b) AS`, in a query `, (a, b) AS TABLE`."""
+    """Return the index of the next overload's AS, in `, (a, b) AS` or, after a query, `, (a, b) AS TABLE`."""
     index = start
     while index < len(lexemes):
         if lexemes[index].text == "(":
@@ -153,7 +155,7 @@ def _next_overload(lexemes: list[Lexeme], start: int, *, is_query: bool) -> int 
 
 
 def _opening_before(lexemes: Sequence[Lexeme], index: int) -> int:
-    """The index of the parenthesis that opens the list which ends before `index`."""
+    """Return the index of the opening parenthesis of the list that ends before `index`."""
     depth = 0
     for at in range(index - 1, -1, -1):
         depth += {")": 1, "(": -1}.get(lexemes[at].text, 0)

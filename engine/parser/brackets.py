@@ -19,7 +19,7 @@ def outermost(lexemes: Sequence[Lexeme], start: int = 0, end: int | None = None)
 
 
 def outermost_before(lexemes: Sequence[Lexeme], index: int) -> Iterator[int]:
-    """As `outermost`, backward from the lexeme before `index`."""
+    """Yield indexes like `outermost`, but backward from the lexeme before `index`."""
     return _on_level(lexemes, range(index - 1, -1, -1))
 
 

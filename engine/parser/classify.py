@@ -1,8 +1,8 @@
-"""What kind of statement a text is, told from its first lexemes.
+"""This module classifies statements by their leading lexemes.
 
-Promises: every text gets exactly one `StatementKind`; nothing is executed and nothing has to parse. A WITH is followed
-to the statement behind it. A parenthesis or an unknown first word counts as a query, so that DuckDB judges it.
-Leaves to others: the grammar behind the first words.
+Every text gets exactly one `StatementKind`, even if it does not parse; the rest of the grammar is checked elsewhere. A
+WITH has the kind of its main statement. A leading parenthesis or unknown word counts as a query, so that DuckDB
+validates it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .writable_ctes import changes_within
 
 
 class StatementKind(StrEnum):
-    """The kinds that take different roads through the engine."""
+    """Each statement kind takes its own path through the engine."""
 
     QUERY = "query"
     EXPLAIN = "explain"
@@ -86,11 +86,11 @@ _CHARACTERS_BEFORE_VALUES = 20_000
 
 @dataclass(frozen=True, slots=True)
 class Classified:
-    """A kind, and where the words that gave it end.
+    """`Classified` holds a statement's kind and the details in its leading words.
 
-    object_kind: for CREATE and DROP what it is about (`TABLE`, `VIEW`, `MACRO`, …).
-    body_start: offset of the statement behind EXPLAIN or SHOW; 0 for the others.
-    temporary, or_replace, unique: modifiers of CREATE. if_exists: IF EXISTS of DROP, IF NOT EXISTS of CREATE.
+    `object_kind` is the object of a CREATE or DROP (`TABLE`, `VIEW`, `MACRO`, …). `body_start` is the offset of the
+    body after EXPLAIN or SHOW, otherwise 0. `temporary`, `or_replace` and `unique` are modifiers of CREATE. `if_exists`
+    covers DROP's IF EXISTS and CREATE's IF NOT EXISTS.
     """
 
     kind: StatementKind
@@ -109,21 +109,21 @@ ADMIN_WORDS = frozenset(
         *("BACKUP", "VERIFY", "RESTORE", "PROMOTE"),
     }
 )
-"""First words of statements that are admin commands, and nothing in DuckDB."""
+"""These words start admin commands, and no DuckDB statement."""
 
 _OF_CLUSTERS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
-"""First words of DuckDB's that begin an admin command with these behind them."""
+"""These DuckDB keywords start an admin command when the mapped word follows."""
 
 _OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
-"""First words that begin an admin command with REPLICATION GROUP or SUBSCRIPTION behind them."""
+"""These words start an admin command when REPLICATION GROUP or SUBSCRIPTION follows."""
 
 _OF_VIEWS = _OF_GROUPS | {"COMMENT", "REFRESH"}
 
 _OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
-"""First words that begin an admin command with ALERT behind them, or with GLOBAL ALERT_WEBHOOK."""
+"""These words start an admin command when ALERT or GLOBAL ALERT_WEBHOOK follows."""
 
 _OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
-"""First words of admin commands about the archive."""
+"""These words can start admin commands about the archive."""
 _ARCHIVE_SETTINGS = frozenset(
     {"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL", "ARCHIVE_CAPTURE"}
 )
@@ -135,10 +135,10 @@ _BEGIN_OF_TASKS = {
     "MOVE": "SHARD",
     "ALTER": "TABLE",
 }
-"""First words of statements about where rows are, each with the word that must follow, if one must."""
+"""This maps the first words of resharding statements to the required second word, if any."""
 
 _OF_LAYOUTS = frozenset({"SHARD", "SHARDS", "REFERENCE", "COLOCATE", "ON", "MOVE"})
-"""What ALTER TABLE does that gives rows another place."""
+"""These ALTER TABLE actions move rows."""
 
 _SIMPLE = {
     "UPDATE": StatementKind.UPDATE,
@@ -198,7 +198,7 @@ CATALOG_LISTS = frozenset(
         *("ARCHIVE", "BACKUPS", "CERTIFICATES", "STANDBY", "SUBSCRIPTIONS", "JOBS"),
     }
 )
-"""What SHOW lists, besides SLOW QUERIES and what DuckDB's SHOW does; the registry of admin commands has the same."""
+"""SHOW accepts these lists, besides SLOW QUERIES and DuckDB's own. The admin command registry has the same."""
 
 BY_NAMES = {
     "config": "settings",
@@ -208,7 +208,7 @@ BY_NAMES = {
     "roles": "users",
     "cluster": "cluster_settings",
 }
-"""Words of SHOW that are not the names of the lists: pgbouncer's, what others call them, or shorter ones."""
+"""These are SHOW's aliases for list names: PgBouncer's names, common synonyms and short forms."""
 
 OF_THE_MOMENT = frozenset(
     {
@@ -221,20 +221,20 @@ OF_THE_MOMENT = frozenset(
         *("archive", "backups", "certificates", "standby", "subscriptions", "jobs"),
     }
 )
-"""Lists of what goes on now, whatever a transaction sees, and whatever other nodes have committed."""
+"""These lists show live state, independent of a transaction's snapshot and of commits on other nodes."""
 
 
 _CHANGE = re.compile(r"\s*(?:insert|update|delete)\s", re.IGNORECASE)
 
 
 def begins_as_write(text: str) -> bool:
-    """Whether a text is an INSERT, UPDATE or DELETE without a WITH or a comment before it. Costs next to nothing."""
+    """Cheaply test whether a text starts with INSERT, UPDATE or DELETE, with no WITH or comment before it."""
     return _CHANGE.match(text) is not None
 
 
 @by_text
 def classify(text: str) -> Classified:
-    """The kind of the one statement in `text`."""
+    """Classify the single statement in `text`."""
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
@@ -288,13 +288,13 @@ def _row_security_kind(lexemes: list[Lexeme]) -> str:
 
 
 def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
-    """Whether it gives rows another place, or is about a task that does."""
+    """Return whether a statement reshards data or controls a resharding task."""
     first = lexemes[0].upper
     if first not in _BEGIN_OF_TASKS:
         return False
     words = [lexeme.upper or lexeme.text for lexeme in lexemes[:12]]
     if first == "MOVE" and len(words) < 4:
-        return False  # A cursor may be called so.
+        return False  # A cursor may be named `shard`.
     if first != "ALTER":
         return _BEGIN_OF_TASKS[first] in ("", *words[1:2])
     found = name_at(lexemes, after_condition(lexemes, 2))
@@ -312,7 +312,7 @@ def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_cluster(lexemes: list[Lexeme]) -> bool:
-    """Whether it is SET CLUSTER name, RESET CLUSTER name or ALTER NODE. A setting may be called `cluster`."""
+    """Detect SET CLUSTER name, RESET CLUSTER name and ALTER NODE, but not a setting named `cluster`."""
     second, third = ([lexeme.upper or lexeme.text for lexeme in lexemes[1:3]] + ["", ""])[:2]
     return second == _OF_CLUSTERS[lexemes[0].upper] and third not in ("", ";", "=", "TO")
 
@@ -332,18 +332,18 @@ def _is_about_archive(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_monitoring(lexemes: list[Lexeme]) -> bool:
-    """Whether it is RESET STATEMENTS, which is no setting."""
+    """Return whether the statement is RESET STATEMENTS, which does not refer to a setting."""
     return [lexeme.upper for lexeme in lexemes[:2]] == ["RESET", "STATEMENTS"]
 
 
 def _is_about_roles(lexemes: list[Lexeme]) -> bool:
-    """Whether a CREATE, ALTER or DROP is of a role or of default privileges, or ALTER … OWNER TO."""
+    """Return whether a CREATE, ALTER or DROP concerns a role, default privileges or OWNER TO."""
     words = [lexeme.upper for lexeme in lexemes if lexeme.text != ";"]
     return words[1:2] in (["USER"], ["ROLE"], ["GROUP"], ["DEFAULT"]) or words[-3:-1] == ["OWNER", "TO"]
 
 
 def _kind_of_query(text: str) -> StatementKind:
-    """A query, or one that may take locks, as changes in its WITH do: whoever runs it looks closer."""
+    """Distinguish plain queries from those that may lock, such as writable CTEs. The handler checks further."""
     if changes_within(text):
         return StatementKind.ROW_LOCKS
     if may_be_advisory(text):
@@ -352,7 +352,7 @@ def _kind_of_query(text: str) -> StatementKind:
 
 
 def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
-    """The words behind the first that stand in no parentheses, in capitals."""
+    """Yield the uppercase words outside parentheses, skipping the first word."""
     index = 1
     while index < len(lexemes):
         if lexemes[index].text == "(" and lexemes[index].kind is Kind.SYMBOL:
@@ -366,12 +366,12 @@ def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
 
 
 def _classify_with(lexemes: list[Lexeme]) -> Classified:
-    """A WITH is what follows its common table expressions."""
+    """Classify a WITH by the statement after its common table expressions."""
     for word in _words_outside(lexemes):
         if word in _BEHIND_WITH:
             return Classified(_SIMPLE[word])
         if word in _BEGIN_QUERY:
-            break  # What follows may have columns that are called like statements.
+            break  # Later words may be columns named like statements.
     return Classified(StatementKind.QUERY)
 
 
@@ -422,7 +422,7 @@ def _classify_create(lexemes: list[Lexeme]) -> Classified:
         "SEQUENCE": StatementKind.CREATE_SEQUENCE,
     }.get(word)
     if kind is None:
-        # Also what DuckDB alone knows how to refuse (a misspelt CREATE) goes to the gateway.
+        # An invalid CREATE also goes to the gateway, so that DuckDB reports the error.
         kind = StatementKind.CREATE_DEFINITION if word in _DEFINITIONS else StatementKind.QUERY
     return Classified(
         kind,
@@ -435,9 +435,9 @@ def _classify_create(lexemes: list[Lexeme]) -> Classified:
 
 
 def names_files(text: str, classified: Classified) -> bool:
-    """Whether a statement may name a CSV or JSON file that it reads."""
+    """Return whether a statement may read a CSV or JSON file."""
     if classified.kind in _READ_FILES:
-        # Behind so much there are only values.
+        # Text beyond this length is assumed to be only values.
         return _FILES.search(text, 0, _CHARACTERS_BEFORE_VALUES) is not None
     return classified.kind is StatementKind.COPY_FROM
 
@@ -450,7 +450,7 @@ def _classify_drop(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_set(lexemes: list[Lexeme]) -> Classified:
-    """SET TRANSACTION, CONSTRAINTS and SESSION CHARACTERISTICS are no settings, but a variable may be called so."""
+    """Distinguish SET TRANSACTION, CONSTRAINTS and SESSION CHARACTERISTICS from settings of the same names."""
     words = [lexeme.text if lexeme.kind is Kind.QUOTED else lexeme.upper for lexeme in lexemes[1:3]]
     if words == ["SESSION", "CHARACTERISTICS"] or (
         words[:1] in (["TRANSACTION"], ["CONSTRAINTS"]) and words[1:] != [""]
@@ -460,7 +460,7 @@ def _classify_set(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_prepare(lexemes: list[Lexeme]) -> Classified:
-    """PREPARE TRANSACTION 'name' is no prepared statement."""
+    """Distinguish PREPARE TRANSACTION 'name' from a prepared statement."""
     is_transaction = len(lexemes) > 2 and lexemes[1].upper == "TRANSACTION" and lexemes[2].kind is Kind.STRING
     return Classified(StatementKind.TRANSACTION if is_transaction else StatementKind.PREPARED)
 

@@ -1,17 +1,16 @@
-"""Our own clauses of CREATE TABLE, cut out of the statement.
+"""This module parses duckraft's own clauses of CREATE TABLE and removes them from the statement.
 
     CREATE TABLE t (…) SHARD BY HASH (k) [SHARDS n] | CONSISTENT HASH (k) [SHARDS n]
-                     | RANGE (k) (VALUES LESS THAN (10), …, MAXVALUE)
-                     | DIRECTORY (k) (SHARD 0 VALUES ('a', 'b'), …, DEFAULT SHARD 3)
-                     | EVENLY [SHARDS n]
-                     [COLOCATE WITH other] [ON GROUPS (a, b) | ON NODES (n1, n2) | ON ALL NODES]
+                         | RANGE (k) (VALUES LESS THAN (10), …, MAXVALUE)
+                         | DIRECTORY (k) (SHARD 0 VALUES ('a', 'b'), …, DEFAULT SHARD 3)
+                         | EVENLY [SHARDS n]
+                       [COLOCATE WITH other] [ON GROUPS (a, b) | ON NODES (n1, n2) | ON ALL NODES]
     CREATE TABLE t (…) REFERENCE
-    … SORTED BY (a, b DESC), before or after those
+    … SORTED BY (a, b DESC), before or after the clauses above
     … AS SELECT …
 
-Promises: what is left of the statement is the user's own text, byte for byte, and valid DuckDB. Values inside the
-clauses are returned as SQL text, for DuckDB to evaluate.
-Leaves to others: what the clauses mean for a table of these columns (`catalog/definition.py`).
+The remainder is the user's exact text, and valid DuckDB SQL. Values in the clauses are returned as SQL for DuckDB to
+evaluate. `catalog/definition.py` interprets the clauses for the table's columns.
 """
 
 from __future__ import annotations
@@ -40,12 +39,12 @@ _STORAGE_PARAMETERS = (
     "user_catalog_table",
     "oids",
 )
-"""How PostgreSQL's names begin."""
+"""These are the prefixes of PostgreSQL's storage parameter names."""
 
 
 @dataclass(frozen=True, slots=True)
 class DirectoryEntry:
-    """`SHARD n VALUES (…)`: the values, as SQL expressions, that live on shard n."""
+    """This is a `SHARD n VALUES (…)` entry, which assigns values (SQL expressions) to shard n."""
 
     shard: int
     values: tuple[str, ...]
@@ -53,11 +52,12 @@ class DirectoryEntry:
 
 @dataclass(frozen=True, slots=True)
 class ShardClause:
-    """What the clauses say. kind is None if only COLOCATE or SHARDS was given.
+    """A `ShardClause` holds the parsed clauses. `kind` is None if only COLOCATE or SHARDS was given.
 
-    bounds: per range but a last MAXVALUE one, the tuple of SQL expressions of its upper bound. replication: the mode of
-    replication, as the cluster's setting writes it; empty if none is given. groups: those that are the table's shards.
-    nodes: those whose groups are. on_all_nodes: whether no groups may be.
+    - `bounds` has each range's upper bound as SQL expressions, except for a final MAXVALUE.
+    - `replication` is the mode as the cluster setting spells it, or empty if unspecified.
+    - `groups` names the replication groups that store the table, and `nodes` the nodes whose groups do.
+    - `on_all_nodes` keeps the table out of replication groups.
     """
 
     kind: str | None = None
@@ -77,23 +77,24 @@ class ShardClause:
 
     @property
     def is_placed(self) -> bool:
-        """Whether it says which nodes keep the table."""
+        """Return whether the clauses specify which nodes store the table."""
         return bool(self.groups or self.nodes or self.on_all_nodes)
 
     @property
     def is_silent(self) -> bool:
-        """Whether nothing was said about how the table is sharded."""
+        """Return whether the clauses leave sharding unspecified."""
         is_placed = bool(self.groups or self.nodes)
         return self.kind is None and self.shards is None and self.colocate_with is None and not is_placed
 
 
 @dataclass(frozen=True, slots=True)
 class CreateTable:
-    """A CREATE TABLE taken apart.
+    """`CreateTable` holds the parts of a CREATE TABLE.
 
-    name: one to three parts. columns_sql: the parenthesis with columns and constraints, or an empty string; it starts
-    at columns_start. query: the text behind AS, or None; it starts at query_start. with_data: False for WITH NO DATA.
-    storage: where `WITH (fillfactor = 100, …)` begins and ends, which says nothing here.
+    - `name` has one to three parts.
+    - `columns_sql` is the parenthesized list of columns and constraints at offset `columns_start`, or empty.
+    - `query` is the text after AS at offset `query_start`, or None. `with_data` is false for WITH NO DATA.
+    - `storage` is the span of `WITH (fillfactor = 100, …)`, which duckraft ignores.
     """
 
     or_replace: bool
@@ -109,19 +110,19 @@ class CreateTable:
     storage: tuple[int, int]
 
     def without_storage(self, text: str) -> str:
-        """The statement with blanks in the place of WITH (…)."""
+        """Return the statement with its storage parameters blanked out."""
         return blanked(text, [self.storage])
 
 
 def parse_create_table(text: str) -> CreateTable:
-    """Take apart a statement that `classify` found to be CREATE TABLE. Raises ProgrammingError 42601."""
+    """Parse a statement that `classify` identified as CREATE TABLE. Raises ProgrammingError (42601)."""
     return ClauseParser(cut_on_commit(text)[0]).create_table()
 
 
 def parse_replication(text: str, index: int) -> str:
-    """The mode of replication that an ALTER TABLE gives from its lexeme `index` on; empty for DEFAULT.
+    """Parse the replication mode at lexeme `index` of an ALTER TABLE. DEFAULT gives an empty string.
 
-    Raises ProgrammingError 42601.
+    Raises ProgrammingError (42601).
     """
     parser = ClauseParser(text, index)
     mode = "" if parser.take("DEFAULT") else parser.replication()
@@ -151,8 +152,7 @@ def parse_sort_key(text: str) -> SortKey:
 
 
 class ClauseParser(Words):
-    """This reads duckraft's clauses, and says in errors what it expected. Its methods raise ProgrammingError
-    (42601)."""
+    """This parser reads duckraft's clauses. It raises ProgrammingError (42601) naming what it expected."""
 
     def __init__(self, text: str, index: int = 0) -> None:
         super().__init__(text, "")
@@ -177,7 +177,7 @@ class ClauseParser(Words):
         return int(lexeme.text)
 
     def key_columns(self) -> tuple[str, ...]:
-        """The parenthesis with the columns of a shard key."""
+        """Parse the parenthesized columns of a shard key."""
         self.expect("(")
         names: list[str] = []
         while not names or self.take(","):
@@ -186,7 +186,7 @@ class ClauseParser(Words):
         return tuple(names)
 
     def sort_key(self) -> SortKey:
-        """Read the parenthesis after SORTED BY."""
+        """Parse the parenthesized list after SORTED BY."""
         self.expect("(")
         key: list[SortColumn] = []
         while not key or self.take(","):
@@ -207,7 +207,7 @@ class ClauseParser(Words):
         return name
 
     def expressions(self) -> tuple[str, ...]:
-        """A parenthesis of SQL expressions parted by commas, each as its text."""
+        """Parse a parenthesized, comma-separated list, and return each expression's text."""
         closing = matching_parenthesis(self.lexemes, self.index) if self.current.text == "(" else None
         if closing is None:
             raise self.error("a list of values in parentheses")
@@ -267,7 +267,7 @@ class ClauseParser(Words):
         )
 
     def storage_parameters(self) -> tuple[int, int]:
-        """Step over `WITH (fillfactor = 100, …)`, how PostgreSQL would store the rows: where it begins and ends."""
+        """Skip PostgreSQL's `WITH (fillfactor = 100, …)` and return its span."""
         start = self.current.start
         if not self.take("WITH"):
             return start, start
@@ -287,7 +287,7 @@ class ClauseParser(Words):
         return start, self.lexemes[self.index - 1].end
 
     def query(self) -> tuple[str, bool]:
-        """The text behind AS without a WITH [NO] DATA at its end, and whether its rows are wanted."""
+        """Return the query after AS without a trailing WITH [NO] DATA, and whether to load its rows."""
         rest = self.lexemes[self.index :]
         words = [lexeme.upper for lexeme in rest[-3:]]
         with_data = True
@@ -312,7 +312,7 @@ class ClauseParser(Words):
         return ShardClause(**fields)  # type: ignore[arg-type]
 
     def clause(self, word: str, fields: dict[str, object], position: int) -> None:
-        """Read one clause behind its first word into `fields`."""
+        """Parse the rest of the clause that starts with `word` into `fields`."""
         if word == "SHARD":
             self.expect("BY")
             self.shard_by(fields)
@@ -344,7 +344,7 @@ class ClauseParser(Words):
             )
 
     def replication(self) -> str:
-        """`SYNC`, `SEMI SYNC [(replicas)]` or `ASYNC`."""
+        """Parse `SYNC`, `SEMI SYNC [(replicas)]` or `ASYNC`."""
         if self.take("SYNC"):
             return "sync"
         if self.take("ASYNC"):
@@ -374,7 +374,7 @@ class ClauseParser(Words):
             raise self.error("HASH, CONSISTENT HASH, RANGE, DIRECTORY or EVENLY")
 
     def range_bounds(self, fields: dict[str, object]) -> None:
-        """`(VALUES LESS THAN (10), (20), VALUES LESS THAN (30), MAXVALUE)`: the words may be left out."""
+        """Parse `(VALUES LESS THAN (10), (20), …, MAXVALUE)`, in which VALUES LESS THAN is optional."""
         self.expect("(")
         bounds: list[tuple[str, ...]] = []
         while True:

@@ -1,4 +1,4 @@
-"""The collations of a table's columns, which only the text tells with which DuckDB would make it."""
+"""This module extracts column collations, which DuckDB exposes only in a table's DDL."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from .lexer import significant
 
 
 def collations_in(definition: str) -> tuple[tuple[str, str], ...]:
-    """(column, collation) in a CREATE TABLE as DuckDB writes it. Collations that compare bytes are left out."""
+    """Return (column, collation) pairs from DuckDB's CREATE TABLE text, omitting binary collations."""
     lexemes = significant(definition)
     start = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
     found: list[tuple[str, str]] = []

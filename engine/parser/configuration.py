@@ -12,29 +12,29 @@ from .words import Words
 
 @dataclass(frozen=True, slots=True)
 class Configuration:
-    """It holds the parts of such a statement. USE counts as setting `schema`, and TIME ZONE as `timezone`."""
+    """This holds a parsed SET, RESET, USE or PRAGMA. USE sets `schema`, and TIME ZONE sets `timezone`."""
 
     text: str
     verb: str
     scope: str
-    """SESSION, LOCAL, GLOBAL, VARIABLE or nothing."""
+    """The scope is SESSION, LOCAL, GLOBAL, VARIABLE or empty."""
     name: str
-    """In lowercase."""
+    """The name is in lowercase."""
     has_operator: bool
-    """Whether `=` or TO follows the name."""
+    """This is true if `=` or TO follows the name."""
     value: list[Lexeme]
-    """For a PRAGMA without an operator, its arguments with their parentheses."""
+    """For a PRAGMA without an operator, the value is its parenthesized arguments."""
     body_start: int
-    """The offset of what follows the verb."""
+    """This is the offset of the text after the verb."""
 
     @property
     def assigns(self) -> bool:
-        """Whether it gives a setting or a variable a value, or its default."""
+        """Return whether the statement sets or resets a setting or variable."""
         return self.verb in ("SET", "RESET", "USE") or (self.verb == "PRAGMA" and self.has_operator)
 
     @property
     def resets(self) -> bool:
-        """Whether it restores the default."""
+        """Return whether the statement restores the default."""
         words = [one.upper for one in self.value]
         return (
             self.verb == "RESET" or words == ["DEFAULT"] or (words == ["LOCAL"] and self.name == "timezone")
@@ -42,12 +42,12 @@ class Configuration:
 
     @property
     def value_sql(self) -> str:
-        """The value as it was written."""
+        """Return the value as the user wrote it."""
         return self.text[self.value[0].start : self.value[-1].end] if self.value else ""
 
     @property
     def constant(self) -> str | None:
-        """The value without quotes, if it is one string, number or word."""
+        """Return the unquoted value if it is a single string, number or word, otherwise None."""
         return self.value[0].value if len(self.value) == 1 else None
 
 

@@ -1,4 +1,4 @@
-"""How up to date reads are in a cluster: a setting of every session, also where there is none."""
+"""This module defines a cluster's read consistency levels. Every session has one, even outside a cluster."""
 
 from __future__ import annotations
 
@@ -6,11 +6,12 @@ from enum import StrEnum
 
 
 class Consistency(StrEnum):
-    """What a read that runs on a replica must include.
+    """A consistency level determines what a read on a replica must see.
 
-    STRONG: whatever was committed anywhere when it began. BOUNDED: all that is older than `max_staleness`. EVENTUAL:
-    what this node has, which never goes back within a session, and has the session's own writes. WEAK: what this node
-    has, whatever that is.
+    - STRONG sees everything committed anywhere before the read began.
+    - BOUNDED sees everything older than `max_staleness`.
+    - EVENTUAL sees the local state, with monotonic reads and the session's own writes.
+    - WEAK sees the local state, without guarantees.
     """
 
     STRONG = "strong"

@@ -1,7 +1,7 @@
-"""Constraints as they are written in a CREATE TABLE or an ALTER TABLE … ADD: foreign keys and unique keys, by lexemes.
+"""This module parses foreign keys and unique keys in CREATE TABLE and ALTER TABLE … ADD.
 
-Promises: what is returned says where it stands in the text, so that it can be cut out of it.
-Leaves to others: all other constraints, which DuckDB reads; what the names mean (`commands/ddl`).
+Each clause carries its span, so that it can be removed from the text. An *item* is one column definition or table
+constraint. DuckDB parses all other constraints, and `commands/ddl` resolves the names.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
 _OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
-"""Words with which a constraint of the table begins, where a column would begin with its name."""
+"""These words start a table constraint, whereas a column definition starts with its name."""
 
 _OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
-"""What `ON DELETE` and `ON UPDATE` may say."""
+"""These are the actions of `ON DELETE` and `ON UPDATE`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ForeignKeyClause:
-    """A foreign key as it is written. name: None if it has none of its own.
+    """A `ForeignKeyClause` is a foreign key as written, from offset `start` to `end`.
 
-    parent: the table that it refers to, as it is written. parent_columns: empty for the primary key. start, end: its
-    span in the text. position: where the parent's name stands, from 1.
+    `name` is None if it is unnamed. `parent` is the referenced table, whose name is at the 1-based `position`. Empty
+    `parent_columns` mean its primary key.
     """
 
     name: str | None
@@ -47,8 +47,10 @@ class ForeignKeyClause:
 
 @dataclass(frozen=True, slots=True)
 class UniqueClause:
-    """A unique or primary key as it is written. start, end: its span in the text. timing: that of DEFERRABLE and
-    its like, at its end; empty without."""
+    """A `UniqueClause` is a unique or primary key as written, from offset `start` to `end`.
+
+    `timing` is the possibly empty span of its trailing DEFERRABLE and INITIALLY options.
+    """
 
     name: str | None
     columns: tuple[str, ...]
@@ -62,10 +64,10 @@ class UniqueClause:
 
 @dataclass(frozen=True, slots=True)
 class IndexClause:
-    """What follows the table's name in a CREATE INDEX.
+    """An `IndexClause` is the part of a CREATE INDEX after the table name.
 
-    columns: an empty name for each part that is an expression. parts: all as SQL, without ASC and its like. condition:
-    what stands behind WHERE, which begins at `end` of the text; empty without one.
+    `parts` has each key part as SQL without its sort order, and `columns` its column name (empty for an expression).
+    `condition` is the predicate, if any, of the WHERE at offset `end`.
     """
 
     columns: tuple[str, ...]
@@ -75,7 +77,7 @@ class IndexClause:
 
 
 def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
-    """The parts of a parenthesis, cut at its own commas."""
+    """Split a parenthesized list at its top-level commas."""
     items: list[list[Lexeme]] = [[]]
     depth = 0
     for lexeme in lexemes:
@@ -89,21 +91,21 @@ def items_of(lexemes: list[Lexeme]) -> list[list[Lexeme]]:
 
 
 def columns_at(sql: str) -> int:
-    """Where the parenthesis with the columns begins in a CREATE TABLE; names may have parentheses, too."""
+    """Return the offset of a CREATE TABLE's column list, ignoring parentheses in quoted names."""
     return next(lexeme.start for lexeme in significant(sql) if lexeme.text == "(")
 
 
 def without_foreign_keys(sql: str) -> str:
-    """A CREATE TABLE without its foreign keys. Raises errors.Error."""
+    """Remove the foreign keys from a CREATE TABLE. Raises errors.Error."""
     start = columns_at(sql)
     return sql[:start] + cut_foreign_keys(sql[start:])[0]
 
 
 def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[ForeignKeyClause]]:
-    """The columns and constraints of a table without their foreign keys, and these.
+    """Remove the foreign keys from a column list, and return the remaining text and the keys.
 
-    text: from the opening parenthesis on. blanks: these take the place of the keys, so that all else stays in its
-    place. Raises errors.Error.
+    `text` starts at the opening parenthesis. `blanks` replaces the keys with spaces to preserve offsets. Raises
+    errors.Error.
     """
     found: list[ForeignKeyClause] = []
     pieces: list[str] = []
@@ -112,7 +114,7 @@ def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[Fore
     for number, item in enumerate(items):
         for clause in foreign_keys_in(item):
             start, end = clause.start, clause.end
-            if is_of_table(item) and number:  # With the comma before it.
+            if is_of_table(item) and number:  # Also remove the preceding comma.
                 start = items[number - 1][-1].end
             elif is_of_table(item) and len(items) > 1:
                 end = items[1][0].start
@@ -126,15 +128,15 @@ def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[Fore
 
 
 def constraint_names(text: str) -> tuple[str, ...]:
-    """The names of the constraints of a table, but for NOT NULL, in their order; empty for one without a name.
+    """Return a table's constraint names in order, except for NOT NULL. Unnamed constraints give empty names.
 
-    text: from the opening parenthesis on.
+    `text` starts at the opening parenthesis.
     """
     return tuple(name for item in items_of(significant(text)) for name in names_in(item))
 
 
 def names_in(item: list[Lexeme]) -> list[str]:
-    """The names of the constraints in one part of a definition, as `constraint_names` has them."""
+    """Return the `constraint_names` of a single item."""
     names: list[str] = []
     for index in _outermost(item):
         if item[index].upper not in ("PRIMARY", "UNIQUE", "CHECK", "REFERENCES"):
@@ -165,7 +167,7 @@ def behind_name(sql: str, word: str) -> str:
 
 
 def indexed_columns(sql: str) -> tuple[str, ...]:
-    """The columns of a CREATE INDEX as DuckDB writes it; empty names for expressions."""
+    """Return the columns in DuckDB's CREATE INDEX text, with empty names for expressions."""
     lexemes = significant(sql.rstrip("; "))
     opening = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
     parts = [[one for one in item if one.text not in ("(", ")")] for item in items_of(lexemes[opening:])]
@@ -173,12 +175,12 @@ def indexed_columns(sql: str) -> tuple[str, ...]:
 
 
 def is_of_table(item: list[Lexeme]) -> bool:
-    """Whether a part of a definition is a constraint, and no column."""
+    """Return whether an item is a table constraint and not a column definition."""
     return bool(item) and item[0].upper in _OF_TABLE
 
 
 def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
-    """Those of one part of a definition: of a column, or a constraint of the table. Raises errors.Error."""
+    """Yield the foreign keys in a column definition or table constraint. Raises errors.Error."""
     for index in _outermost(item):
         if item[index].upper != "REFERENCES":
             continue
@@ -194,12 +196,12 @@ def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
 
 
 def unique_in(item: list[Lexeme]) -> UniqueClause | None:
-    """The first UNIQUE of a part of a definition."""
+    """Return an item's first UNIQUE constraint, or None."""
     return next((clause for clause in unique_keys_in(item) if not clause.is_primary), None)
 
 
 def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
-    """The unique and primary keys of a part of a definition. Raises ProgrammingError."""
+    """Yield an item's unique and primary keys. Raises ProgrammingError."""
     for index in _outermost(item):
         is_primary = [lexeme.upper for lexeme in item[index : index + 2]] == ["PRIMARY", "KEY"]
         if item[index].upper != "UNIQUE" and not is_primary:
@@ -216,9 +218,9 @@ def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
 
 
 def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tuple[str, list[UniqueClause]]:
-    """The columns and constraints of a table without some of their unique keys, and these. Raises errors.Error.
+    """Remove the unique keys selected by `is_cut`, and return the remaining column list and those keys.
 
-    text: from the opening parenthesis on. The columns of a primary key that goes stay NOT NULL.
+    `text` starts at the opening parenthesis. The columns of a removed primary key stay NOT NULL. Raises errors.Error.
     """
     items = items_of(significant(text)[:-1])
     by_item = [[clause for clause in unique_keys_in(item) if is_cut(clause)] for item in items]
@@ -236,14 +238,14 @@ def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tu
 
 
 def without_timing(text: str) -> str:
-    """The columns and constraints of a table with blanks for DEFERRABLE and its like behind unique keys."""
+    """Blank out the DEFERRABLE and INITIALLY options of the unique keys in a column list."""
     return blanked(text, [one.timing for item in items_of(significant(text)) for one in unique_keys_in(item)])
 
 
 def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
-    """That of a CREATE INDEX, or the target of an ON CONFLICT; None if it has no parenthesis.
+    """Parse the key of a CREATE INDEX or an ON CONFLICT target. Return None if there is no key list.
 
-    lexemes: from behind the table's name, or CONFLICT, to its end.
+    `lexemes` run from after the table name, or CONFLICT, to the end of the clause.
     """
     opening = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "("), None)
     closing = None if opening is None else matching_parenthesis(lexemes, opening)
@@ -274,7 +276,7 @@ def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
 
 
 def with_columns(expression: str, written: Mapping[str, str]) -> str:
-    """An expression in which some columns are written otherwise. written: SQL, by their names in lower case."""
+    """Substitute columns in an expression. `written` maps lowercase column names to replacement SQL."""
     lexemes = significant(expression)
     for at in reversed(range(len(lexemes))):
         one, before = lexemes[at], lexemes[at - 1].text.upper() if at else ""
@@ -286,7 +288,7 @@ def with_columns(expression: str, written: Mapping[str, str]) -> str:
 
 
 def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
-    """Read DEFERRABLE and its like: whether a key is deferrable, whether deferred, and the index behind them."""
+    """Parse DEFERRABLE and INITIALLY options, and return (deferrable, deferred, next index)."""
     deferrable = deferred = False
     while True:
         words = [lexeme.upper for lexeme in item[at : at + 2]]
@@ -302,19 +304,19 @@ def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
 
 
 def _outermost(item: list[Lexeme]) -> Iterator[int]:
-    """The indexes of the lexemes that stand in no parenthesis."""
+    """Yield the indexes of an item's top-level lexemes, except the column name."""
     return (at for at in outermost(item) if at > 0 or is_of_table(item))
 
 
 def _name_before(item: list[Lexeme], index: int) -> tuple[str | None, int]:
-    """The name that `CONSTRAINT name` gives what stands at `index`, and where all of it begins."""
+    """Return the `CONSTRAINT name` before `index`, if any, and the index where the constraint starts."""
     if index >= 2 and item[index - 2].upper == "CONSTRAINT":
         return item[index - 1].identifier, index - 2
     return None, index
 
 
 def _columns(item: list[Lexeme], opening: int) -> tuple[tuple[str, ...], int]:
-    """The names between parentheses, and the index behind them. Raises ProgrammingError."""
+    """Return the names in parentheses and the index after them. Raises ProgrammingError."""
     closing = matching_parenthesis(item, opening) if opening < len(item) else None
     if closing is None:
         raise _syntax_error(item[min(opening, len(item) - 1)])
@@ -327,7 +329,7 @@ def _columns(item: list[Lexeme], opening: int) -> tuple[tuple[str, ...], int]:
 def _clause(
     item: list[Lexeme], index: int, name: str | None, columns: tuple[str, ...], start: int
 ) -> ForeignKeyClause:
-    """Read on from REFERENCES, which stands at `index`."""
+    """Parse a foreign key from the REFERENCES at `index` onward."""
     found = name_at(item, index + 1)
     if found is None:
         raise _syntax_error(item[index])

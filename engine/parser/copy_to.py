@@ -1,4 +1,4 @@
-"""COPY … TO taken apart, by its lexemes."""
+"""This module parses COPY … TO."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ from .names import name_at
 
 @dataclass(frozen=True, slots=True)
 class CopyToParts:
-    """query: gives the rows that are copied. table: the one that is named in its place, if any.
+    """`CopyToParts` holds a parsed COPY … TO.
 
-    rest: the text from TO on.
+    `query` produces the rows, `table` is set if the statement names a table instead, and `rest` is the text from TO
+    onward.
     """
 
     query: str
@@ -24,7 +25,7 @@ class CopyToParts:
 
 
 def parse_copy_to(sql: str) -> CopyToParts | None:
-    """The parts of a COPY … TO; None for what is none."""
+    """Parse a COPY … TO, or return None if the text is not one."""
     lexemes = significant(sql)
     if len(lexemes) < 4:
         return None

@@ -1,7 +1,6 @@
-"""CREATE DATABASE and DROP DATABASE: from their text to values.
+"""This module parses CREATE DATABASE and DROP DATABASE, which `commands/databases.py` executes.
 
-Promises: an option that would have the database behave otherwise than it does is refused.
-Leaves to others: what they do (`commands/databases.py`).
+Options that duckraft cannot honor are rejected.
 """
 
 from __future__ import annotations
@@ -28,12 +27,12 @@ _FIXED = {
     "IS_TEMPLATE": frozenset({"false"}),
     "ALLOW_CONNECTIONS": frozenset({"true"}),
 }
-"""PostgreSQL's options that are the same for all databases here, with the ways to say their value."""
+"""These PostgreSQL options are fixed for all databases. Each maps to the accepted spellings of its value."""
 
 
 @dataclass(frozen=True, slots=True)
 class CreateDatabase:
-    """owner: None for whoever makes it. template: the database of which it is a copy; None for an empty one."""
+    """This is a parsed CREATE DATABASE. `owner` defaults to the creator, and `template` to an empty database."""
 
     name: str
     if_not_exists: bool
@@ -43,7 +42,7 @@ class CreateDatabase:
 
 @dataclass(frozen=True, slots=True)
 class DropDatabase:
-    """force: its clients are hung up on."""
+    """This is a parsed DROP DATABASE. `force` disconnects its clients."""
 
     name: str
     if_exists: bool
@@ -51,7 +50,7 @@ class DropDatabase:
 
 
 def parse_database(text: str) -> CreateDatabase | DropDatabase:
-    """The statement in `text`. Raises ProgrammingError and NotSupportedError."""
+    """Parse CREATE DATABASE or DROP DATABASE. Raises ProgrammingError or NotSupportedError."""
     words = Words(text, DROP_USAGE)
     if words.take("DROP", "DATABASE"):
         if_exists = words.take("IF", "EXISTS")
@@ -74,7 +73,7 @@ def parse_database(text: str) -> CreateDatabase | DropDatabase:
 
 
 def _name(words: Words) -> str:
-    """Step over a name, which is in small letters unless it is quoted, as in PostgreSQL."""
+    """Consume a name and fold it to lowercase unless it is quoted, as PostgreSQL does."""
     lexeme, position = words.next, words.position
     name = words.name()
     if not 0 < len(name.encode(errors="replace")) <= _NAME_BYTES or not name.isprintable():
@@ -87,7 +86,7 @@ def _name(words: Words) -> str:
 
 
 def _option(words: Words) -> dict[str, str]:
-    """Step over an option; gives it if it says anything."""
+    """Consume an option, and return it only if it has an effect."""
     position = words.position
     option = next((known for known in ("OWNER", "TEMPLATE", *_FIXED) if words.take(*known.split())), None)
     if option is None:

@@ -1,15 +1,15 @@
-"""Types as a CREATE TABLE or ALTER TABLE declares them, beside what DuckDB makes of them.
+"""This module tracks the column types that DDL declares, where they differ from what DuckDB stores.
 
-DuckDB forgets the length of VARCHAR(50), and has other types than PostgreSQL under the names FLOAT and NUMERIC. So a
-type can be written in full, as `postgresql.float`: then it is PostgreSQL's, whoever asks.
+DuckDB drops the length of VARCHAR(50), and its FLOAT and NUMERIC differ from PostgreSQL's. A qualified name such as
+`postgresql.float` therefore selects PostgreSQL's type in any dialect.
 
     name VARCHAR(50)              VARCHAR, declared as varchar(50)
     rate postgresql.numeric       DECIMAL(38,10), declared as numeric
     settings postgresql.jsonb     JSON, declared as jsonb
 
-Promises: a declared type reads `varchar(50)` or `numeric[]`: PostgreSQL's short name, its modifiers, and brackets for
-an array. Only types of which DuckDB's own says less are declared.
-Leaves to others: keeping them (`catalog/model.py`), telling them (`duckraft.engine.postgres.pg_catalog`).
+A declared type, such as `varchar(50)` or `numeric[]`, is PostgreSQL's short name with modifiers and array brackets. It
+exists only where DuckDB's type loses information. `catalog/model.py` stores declared types, and
+`duckraft.engine.postgres.pg_catalog` reports them.
 """
 
 from __future__ import annotations
@@ -27,11 +27,11 @@ from .names import after_condition, folded, name_at
 from .reader import Reader
 
 POSTGRESQL = "postgresql"
-"""What stands before the name of a type of PostgreSQL's."""
+"""This qualifier marks a PostgreSQL type name."""
 
 DIGITS, DECIMALS = 38, 10
 NUMERIC = f"DECIMAL({DIGITS},{DECIMALS})"
-"""What holds a NUMERIC without a precision: with more decimals, products soon had more digits than DuckDB has."""
+"""This type stores an unconstrained NUMERIC. With a larger scale, products would soon exceed DuckDB's precision."""
 
 _SPELLINGS = {
     ("CHARACTER", "VARYING"): "varchar",
@@ -75,7 +75,7 @@ _ONE_BY_DEFAULT = frozenset({"char", "bit"})
 _FORGOTTEN = frozenset(
     {"varchar", "char", "bpchar", "varbit", "bit", "timestamp", "timestamptz", "time", "timetz"}
 )
-"""Those whose modifiers DuckDB does not keep, or keeps as another type."""
+"""DuckDB drops the modifiers of these types, or turns them into another type."""
 _BEHIND_TYPE = frozenset(
     {
         "NOT",
@@ -97,9 +97,10 @@ _CONSTRAINTS = frozenset({"CONSTRAINT", "PRIMARY", "UNIQUE", "CHECK", "FOREIGN",
 
 @dataclass(frozen=True, slots=True)
 class WrittenType:
-    """A type where it stands. start, end: of its text without the brackets of an array. depth: how many these are.
+    """A `WrittenType` is a type name in a statement.
 
-    is_postgresql: it is written in full.
+    `start` and `end` exclude array brackets, and `depth` counts the dimensions. `is_postgresql` means that it has the
+    `postgresql.` qualifier.
     """
 
     name: str
@@ -111,7 +112,7 @@ class WrittenType:
 
     @property
     def duckdb(self) -> str:
-        """DuckDB's type for that of PostgreSQL."""
+        """Return the DuckDB type that stores this PostgreSQL type."""
         if self.name == "float":
             return "FLOAT" if self.modifiers and self.modifiers[0] <= _BITS_OF_REAL else "DOUBLE"
         if self.name == "numeric" and not self.modifiers:
@@ -120,7 +121,7 @@ class WrittenType:
 
     @property
     def declared(self) -> str:
-        """What is told of it to PostgreSQL's clients; empty if DuckDB's type says as much."""
+        """Return the type to report to PostgreSQL clients, or an empty string if DuckDB's type suffices."""
         if self.depth > 1 or self.name == "float" or (self.name == "numeric" and self.modifiers):
             return ""
         if not self.is_postgresql and not (self.modifiers and self.name in _FORGOTTEN):
@@ -133,14 +134,14 @@ class WrittenType:
 
     @property
     def is_other(self) -> bool:
-        """Whether PostgreSQL's clients mean another type by it than DuckDB, or are told more of it."""
+        """Return whether this unqualified type means something different, or more, in PostgreSQL than in DuckDB."""
         if self.is_postgresql or self.name == "numeric":
             return not (self.is_postgresql or self.modifiers)
         return bool(self.modifiers) or self.name not in ("timestamp", "timestamptz", "time", "timetz")
 
     @property
     def postgresql(self) -> str:
-        """It in full, as PostgreSQL's, without brackets."""
+        """Return the type with the `postgresql.` qualifier and without array brackets."""
         return self._with_modifiers(f"{POSTGRESQL}.{self.name}")
 
     def _with_modifiers(self, name: str, modifiers: tuple[int, ...] | None = None) -> str:
@@ -149,15 +150,15 @@ class WrittenType:
 
 
 def written_types(sql: str) -> list[tuple[str, WrittenType | None]]:
-    """(column, type) of each column to which a CREATE TABLE or an ALTER TABLE gives a type; None for an unknown one."""
+    """Return (column, type) for each typed column in CREATE or ALTER TABLE. Unrecognized types are None."""
     lexemes = significant(sql)
     return [(column, type_at(lexemes, index)) for column, index in typed_columns(lexemes)]
 
 
 def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
-    """(column, type) of those to which a client of PostgreSQL's gives a type that DuckDB takes for another one.
+    """Return (column, type) for the types that DuckDB would interpret differently from PostgreSQL.
 
-    Raises NotSupportedError for a NUMERIC with more digits than DuckDB has.
+    Raises NotSupportedError for a NUMERIC beyond DuckDB's precision.
     """
     found = [(column, known) for column, known in written_types(sql) if known is not None]
     for column, known in found:
@@ -171,14 +172,14 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
 
 def with_types_in_full(sql: str) -> str:
-    """The statement with these types written in full, so that they are PostgreSQL's."""
+    """Add the `postgresql.` qualifier to the types that `types_of_postgresql` finds."""
     return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
 
 
 def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
-    """The statement with DuckDB's types, and the declared type of each column that is given one, by its folded name.
+    """Return the statement with DuckDB's types, and the declared types by folded column name.
 
-    What takes the place of a type is as long as that, so that no position changes.
+    Replacements are padded to the original length to preserve positions.
     """
     declared: dict[str, str] = {}
     pieces: list[str] = []
@@ -192,9 +193,9 @@ def as_duckdb(sql: str) -> tuple[str, dict[str, str]]:
 
 
 def numeric_for(number: str) -> str:
-    """DuckDB's type for a NUMERIC with all digits of this number; the usual one for what is no number.
+    """Return a DECIMAL type that holds all digits of a number, or the default type if it is not a number.
 
-    Raises DataError for more digits than DuckDB has.
+    Raises DataError if the number exceeds DuckDB's precision.
     """
     try:
         digits, decimals = digits_of(Decimal(number.strip()))
@@ -208,7 +209,7 @@ def numeric_for(number: str) -> str:
 
 
 def digits_of(number: Decimal) -> tuple[int, int]:
-    """How many digits a number needs before the point and behind it; none if it is infinite or no number."""
+    """Return the digits needed before and after the decimal point, or (0, 0) for infinity and NaN."""
     _, digits, exponent = number.as_tuple()
     if isinstance(exponent, str):
         return 0, 0
@@ -218,14 +219,14 @@ def digits_of(number: Decimal) -> tuple[int, int]:
 
 
 def declared_types(columns: Sequence[Column]) -> dict[str, str]:
-    """Those of a table's columns that have one, by folded name."""
+    """Return the declared types of the columns that have one, by folded name."""
     return {folded(column.name): column.declared for column in columns if column.declared}
 
 
 def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, str], str]) -> str:
-    """A CREATE TABLE as DuckDB writes it, with other texts for the types of columns that have a declared one.
+    """Replace the types of columns that have a declared type in DuckDB's CREATE TABLE text.
 
-    declared: by folded name. written: makes the text, of the declared type and DuckDB's.
+    `declared` is keyed by folded name. `written` builds the replacement from the declared type and DuckDB's type.
     """
     kinds = ((declared.get(folded(column)), start, end) for column, start, end in _type_spans(sql))
     return edited(
@@ -234,7 +235,7 @@ def redeclared(sql: str, declared: Mapping[str, str], written: Callable[[str, st
 
 
 def column_types(sql: str) -> list[tuple[str, str]]:
-    """(column, text of its type) in a CREATE TABLE or ALTER TABLE; the text is empty for a column without a type."""
+    """Return (column, type text) pairs from CREATE or ALTER TABLE. The text is empty for an untyped column."""
     return [(column, sql[start:end]) for column, start, end in _type_spans(sql)]
 
 
@@ -246,13 +247,13 @@ def _type_spans(sql: str) -> Iterator[tuple[str, int, int]]:
 
 
 def _ends_type(reader: Reader, index: int, depth: int) -> bool:
-    """Whether what is at `index` stands behind a type that began at this depth."""
+    """Return whether the lexeme at `index` is past the end of a type that began at `depth`."""
     at = reader.depths[index]
     return at < depth or (at == depth and (reader.word(index) in _BEHIND_TYPE or reader.symbol(index) == ","))
 
 
 def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
-    """The name of each column that is given a type, and the index at which that begins."""
+    """Yield each typed column's name and the index at which its type starts."""
     words = [lexeme.upper for lexeme in lexemes]
     if "TABLE" not in words[:5]:
         return
@@ -275,7 +276,7 @@ def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
 
 
 def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tuple[str, int]]:
-    """The column of ADD [COLUMN] [IF NOT EXISTS] name type, and of ALTER [COLUMN] name [SET DATA] TYPE type."""
+    """Yield the column of ADD [COLUMN] [IF NOT EXISTS] name type or ALTER [COLUMN] name [SET DATA] TYPE type."""
     verb = words[index : index + 1]
     index += 2 if words[index + 1 : index + 2] == ["COLUMN"] else 1
     if verb == ["ADD"] and words[index : index + 1] and words[index] not in _CONSTRAINTS:
@@ -293,7 +294,7 @@ def _altered(lexemes: list[Lexeme], words: list[str], index: int) -> Iterator[tu
 
 
 def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
-    """The type that begins at `index`; None if it is none that is known here."""
+    """Parse the type at `index`, or return None if this module does not track it."""
     if index >= len(lexemes):
         return None
     start = lexemes[index].start
@@ -321,7 +322,7 @@ def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
 
 
 def _depth(lexemes: Sequence[Lexeme], index: int) -> int:
-    """How many dimensions `[]`, `[3]` and ARRAY say that an array has."""
+    """Count the array dimensions given by `[]`, `[3]` or ARRAY."""
     depth = 0
     while index < len(lexemes):
         if lexemes[index].text == "[":

@@ -1,9 +1,10 @@
-"""Which changes give the same when their text runs again on the same rows: on a copy of the shard, or after a crash.
+"""This module decides whether a write's SQL is deterministic, and so can be replayed on a replica or in recovery.
 
-Promises: never true for a text that could give something else. It may be false for one that could not: only what is
-known to be harmless passes, and every function that is not on the list is not known.
-Leaves to others: macros and sequences, which the catalog knows; settings, which travel with the statement
-(`storage/settings.py`); values that stand for `now()` and its like, once `instants` has found these.
+The check is conservative. It accepts only constructs and functions on an allowlist, so it may reject deterministic SQL
+but never accepts nondeterministic SQL.
+
+The catalog identifies macros and sequences, and settings travel with the statement (`storage/settings.py`). The caller
+substitutes values for the calls such as `now()` that `instants` finds.
 """
 
 from __future__ import annotations
@@ -46,7 +47,7 @@ FUNCTIONS = _words(
     url_decode url_encode week weekday weekofyear xor year yearweek
     """
 )
-"""Functions whose value is decided by their arguments and the settings, to the last bit and on every machine."""
+"""These functions depend only on their arguments and the settings, and are bit-identical on every machine."""
 
 STEADY_FUNCTIONS = FUNCTIONS | _words(
     """
@@ -76,11 +77,13 @@ STEADY_FUNCTIONS = FUNCTIONS | _words(
     time_bucket timezone to_timestamp unnest var_pop var_samp variance wavg weighted_avg
     """
 )
-"""Functions that look at nothing but their arguments and the settings. Their last bit, or which of several values they
-take, may differ between two runs: either is right."""
+"""These functions depend only on their arguments and the settings.
+
+Their rounding, or their choice among equally valid values, may differ between runs.
+"""
 
 GENERATORS = _words("generate_series json_each json_tree range repeat repeat_row test_all_types unnest")
-"""Table functions whose rows are decided by their arguments."""
+"""The rows of these table functions depend only on their arguments."""
 
 TYPES = _words(
     """
@@ -91,7 +94,7 @@ TYPES = _words(
     UINTEGER USMALLINT UTINYINT UUID VARBINARY VARCHAR
     """
 )
-"""Names of DuckDB's own types. JSON is not reserved: a type of the user's may be called so, and be something else."""
+"""These are DuckDB's built-in type names. JSON is not reserved, so a user-defined type may shadow it."""
 
 _SIZED = frozenset({"DECIMAL", "DEC", "NUMERIC", "VARCHAR", "CHAR", "BPCHAR"})
 _CASTS = frozenset({"CAST", "TRY_CAST"})
@@ -122,16 +125,16 @@ _BARE_INSTANTS = frozenset(
     {"current_date", "current_time", "current_timestamp", "localtime", "localtimestamp"}
 )
 _INEXACT = re.compile(r"\^|\*\*|<->|<=>")
-"""Operators whose last bit depends on the machine, as that of `exp` does: powers and distances."""
+"""The power and distance operators round differently across machines, as `exp` does."""
 _ZONED = frozenset({"TIMESTAMPTZ", "TIMETZ", "ZONE", "STRPTIME", "TRY_STRPTIME"})
-"""Words of what may have a time zone: strptime gives one where its format has %z."""
+"""These words may involve a time zone. strptime does if its format contains %z."""
 
 
 def is_replayable(text: str, defaults: Iterable[str] = (), own: Iterable[str] = ()) -> bool:
-    """Whether an INSERT of values, UPDATE or DELETE of one table gives the same whenever it runs on the same rows.
+    """Return whether an INSERT … VALUES, or a single-table UPDATE or DELETE, is deterministic.
 
-    defaults: SQL of those of its target, which an INSERT and the word DEFAULT make use of. own: names, folded, of the
-    user's macros, which may be called as operators are, and types.
+    `defaults` are the target's default expressions, which INSERT and the keyword DEFAULT use. `own` has the folded
+    names of user-defined types and macros; a macro may be named like an operator.
     """
     lexemes = significant(text)
     verb = lexemes[0].upper if lexemes else ""
@@ -147,12 +150,12 @@ def is_replayable(text: str, defaults: Iterable[str] = (), own: Iterable[str] = 
 
 
 def is_replayable_expression(text: str, own: Iterable[str] = ()) -> bool:
-    """Whether an expression over the columns of one row, or over none, always has the same value."""
+    """Return whether a constant or single-row expression is deterministic."""
     return _is_steady(significant(text), frozenset(own))
 
 
 def mentions_time_zone(text: str, types: Iterable[str], parameters: Parameters) -> bool:
-    """Whether the session's time zone may matter to a replayable statement. types: of the columns of its target."""
+    """Return whether the session time zone may affect a replayable statement whose target has these `types`."""
     if any("TIME ZONE" in kind or "TIMESTAMPTZ" in kind for kind in types):
         return True
     if instants(text) or any(one.upper in _ZONED for one in significant(text)):
@@ -164,7 +167,7 @@ def mentions_time_zone(text: str, types: Iterable[str], parameters: Parameters) 
 
 
 def _may_be_zoned(value: object) -> bool:
-    """Whether the session's time zone may matter to what a parameter means."""
+    """Return whether the session time zone may affect a parameter's meaning."""
     if isinstance(value, (datetime, time)):
         return value.tzinfo is not None
     return value is not None and not isinstance(value, (bool, int, float, str, bytes))
@@ -172,7 +175,7 @@ def _may_be_zoned(value: object) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Instant:
-    """A call that has one value for a whole transaction. start, end: its place in the text. sql: the call."""
+    """An `Instant` is a call such as `now()` that is constant within a transaction, with its text span."""
 
     start: int
     end: int
@@ -180,13 +183,13 @@ class Instant:
 
 
 def instants(text: str) -> list[Instant]:
-    """The calls of `now()` and its like in a text, up to RETURNING, for which their values can be put."""
+    """Find the calls such as `now()`, before any RETURNING, that can be replaced by their values."""
     lexemes = significant(text)
     found: list[Instant] = []
     for index, lexeme in enumerate(lexemes):
         name = lexeme.identifier.lower()
         if lexeme.upper == "RETURNING":
-            break  # A value in place of a call would be the name of a column.
+            break  # Substituting a value here would change a result column's name.
         if (
             lexeme.kind is not Kind.WORD
             or name not in _INSTANTS
@@ -202,12 +205,12 @@ def instants(text: str) -> list[Instant]:
 
 
 def without_instants(text: str) -> str:
-    """The text with NULL in place of these calls: what else it has may be judged by that."""
+    """Replace calls such as `now()` with NULL, so that the rest can be checked for determinism."""
     return edited(text, (Edit(one.start, one.end, "NULL") for one in instants(text)))
 
 
 def _is_steady(lexemes: Sequence[Lexeme], own: frozenset[str]) -> bool:
-    """Whether nothing in a text could have another value another time."""
+    """Return whether the lexemes contain only deterministic constructs."""
     listed = _before_column_list(lexemes) | _of_value_lists(lexemes)
     opened: list[str] = []
     for index, lexeme in enumerate(lexemes):
@@ -233,7 +236,7 @@ def _is_steady(lexemes: Sequence[Lexeme], own: frozenset[str]) -> bool:
 
 
 def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
-    """Whether a word is a column or always means the same. opened: the word before the parenthesis it is in."""
+    """Return whether a word is a column or deterministic. `opened` is the word before its enclosing parenthesis."""
     lexeme = lexemes[index]
     upper = lexeme.upper
     before = lexemes[index - 1] if index else None
@@ -259,7 +262,7 @@ def _is_known(lexemes: Sequence[Lexeme], index: int, opened: str) -> bool:
 
 
 def _of_value_lists(lexemes: Sequence[Lexeme]) -> set[int]:
-    """The indexes of SELECT and `unnest` in `IN (SELECT unnest(…))`, which is a set of values and reads no table."""
+    """Return the indexes of SELECT and `unnest` in `IN (SELECT unnest(…))`, a value list that reads no table."""
     found: set[int] = set()
     for at, lexeme in enumerate(lexemes):
         if (
@@ -282,7 +285,7 @@ def _is_type(lexemes: Sequence[Lexeme], index: int) -> bool:
 
 
 def _before_column_list(lexemes: Sequence[Lexeme]) -> set[int]:
-    """The index of the name, or alias, that stands before the columns of an INSERT."""
+    """Return the indexes of the table name and alias that precede an INSERT's column list."""
     into = next((index for index, lexeme in enumerate(lexemes[:5]) if lexeme.upper == "INTO"), None)
     found = name_at(list(lexemes), into + 1) if into is not None else None
     if found is None:

@@ -1,4 +1,4 @@
-"""Whose SQL a session speaks: a setting of sessions, users and servers."""
+"""This module defines the SQL dialects, which can be set per session, user or server."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Dialect(StrEnum):
-    """Where two dialects read the same text in different ways, the statement means what it means in this one."""
+    """The dialect decides the meaning of SQL that DuckDB and PostgreSQL interpret differently."""
 
     DUCKDB = "duckdb"
     POSTGRESQL = "postgresql"

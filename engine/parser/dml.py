@@ -1,9 +1,7 @@
-"""UPDATE, DELETE and MERGE taken apart, by their lexemes.
+"""This module parses UPDATE, DELETE and MERGE into pieces of the user's text with their offsets.
 
-Promises: the pieces are the user's own text with their places in it. An UPDATE or DELETE is told as what it does to
-each row that it finds, in the words of a MERGE: one clause for rows that matched. What is not one of the known forms
-gives None.
-Leaves to others: whether DuckDB would take the statement, what the names in it mean.
+UPDATE and DELETE are represented as a MERGE with one WHEN MATCHED clause. Unrecognized forms give None. Validation and
+name resolution happen elsewhere.
 """
 
 from __future__ import annotations
@@ -24,7 +22,7 @@ _AFTER_RELATION = frozenset(
 
 
 class Match(StrEnum):
-    """Which rows a clause is for: pairs of rows, rows of the source alone, rows of the target alone."""
+    """A clause applies to matched pairs, to source-only rows, or to target-only rows."""
 
     MATCHED = "WHEN MATCHED"
     BY_TARGET = "WHEN NOT MATCHED"
@@ -32,7 +30,7 @@ class Match(StrEnum):
 
 
 class Action(StrEnum):
-    """What a clause does to its rows."""
+    """These are the actions that a clause can apply to its rows."""
 
     UPDATE = "UPDATE"
     DELETE = "DELETE"
@@ -42,7 +40,7 @@ class Action(StrEnum):
 
 
 class Star(StrEnum):
-    """How UPDATE and INSERT without a list take the columns of the source."""
+    """This determines how UPDATE and INSERT without a column list match the source's columns."""
 
     POSITION = "BY POSITION"
     NAME = "BY NAME"
@@ -50,10 +48,10 @@ class Star(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Clause:
-    """What happens to rows.
+    """A `Clause` is one WHEN clause of a MERGE.
 
-    values: of UPDATE and INSERT, None in it for DEFAULT. columns: to which they go; None for all, by position.
-    star: the columns of the source are taken instead. message: the expression behind ERROR.
+    UPDATE and INSERT assign `values` (None for DEFAULT) to `columns` (None for all, by position). With `star`, they
+    take the source's columns instead. `message` is the expression after ERROR.
     """
 
     match: Match
@@ -67,11 +65,11 @@ class Clause:
 
 @dataclass(frozen=True, slots=True)
 class ChangeParts:
-    """An UPDATE, DELETE or MERGE in pieces.
+    """`ChangeParts` holds a parsed UPDATE, DELETE or MERGE.
 
-    verb: the first word. prefix: a leading WITH. target_start, target_end: the span of the target's name; alias: the
-    user's for it, or None. source: what stands behind FROM or USING. condition: behind WHERE or ON; using: the column
-    list of `USING (…)` instead, with its parentheses. returning: the list behind RETURNING.
+    `prefix` is a leading WITH. `target_start` and `target_end` span the target's name. `source` follows FROM or USING.
+    `condition` follows WHERE or ON; alternatively, `using` is the parenthesized list of `USING (…)`. `returning`
+    follows RETURNING.
     """
 
     verb: str
@@ -89,7 +87,7 @@ class ChangeParts:
 
 @by_text
 def parse_change(text: str) -> ChangeParts | None:
-    """Take apart an UPDATE, DELETE or MERGE."""
+    """Parse an UPDATE, DELETE or MERGE, or return None for an unrecognized form."""
     reader = Reader(text)
     start = reader.find(0, "UPDATE", "DELETE", "MERGE")
     if start is None:
@@ -132,7 +130,7 @@ def _alias(reader: Reader, index: int) -> tuple[str | None, int]:
 def _with_tail(
     reader: Reader, head: ChangeParts, clause: Clause, source: int | None, index: int
 ) -> ChangeParts:
-    """An UPDATE or DELETE from its source on. source: the index behind FROM or USING, if there is one."""
+    """Parse the source, WHERE and RETURNING. `source` is the index after FROM or USING, if any."""
     end = reader.end
     returning = reader.find(index, "RETURNING")
     where = reader.find(index, "WHERE", end=returning)
@@ -203,7 +201,7 @@ def _merge(reader: Reader, head: ChangeParts, index: int) -> ChangeParts | None:
 
 
 def _clause(reader: Reader, index: int, end: int) -> Clause | None:
-    """One clause, from behind its WHEN to before `end`."""
+    """Parse one MERGE clause, from after its WHEN up to `end`."""
     match = Match.MATCHED
     if reader.word(index) == "NOT":
         match, index = Match.BY_TARGET, index + 1
@@ -234,7 +232,7 @@ def _clause(reader: Reader, index: int, end: int) -> Clause | None:
 
 
 def relation_name(source: str) -> str | None:
-    """What qualifies the columns of a source such as `s`, `main.s AS x` or `(SELECT …) x (a, b)`; None for a join."""
+    """Return the qualifier of a source such as `s`, `main.s AS x` or `(SELECT …) x (a, b)`; None for a join."""
     reader = Reader(source)
     name, index = None, 0
     if reader.symbol(0) != "(":
@@ -257,13 +255,13 @@ def relation_name(source: str) -> str | None:
 
 
 _UNNAMED = "unnamed_subquery"
-"""What DuckDB calls the first one that has no name."""
+"""DuckDB gives this name to the first subquery without an alias."""
 
 _QUERIES = frozenset({"SELECT", "FROM", "WITH", "VALUES"})
 
 
 def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
-    """The piece without the schema in front of `name.`, so that an alias of that name is meant.
+    """Rewrite `schema.name.` as `name.` in a piece, so that it refers to an alias of that name.
 
     The schema stays in a subquery that reads a table of that name from another schema, which would hide the alias.
     """
@@ -282,12 +280,12 @@ def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
 
 
 def without_schema(text: str, schema: str, name: str) -> str:
-    """Returns `unqualified` as one text."""
+    """Return the result of `unqualified` as one string."""
     return "".join(piece.text for piece in unqualified(Piece(text, None), schema, name))
 
 
 def _hidden_by_namesake(reader: Reader, schema: str, name: str) -> set[int]:
-    """Returns the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
+    """Return the indexes of the lexemes in subqueries that read `other_schema.name` without an alias."""
     hidden: set[int] = set()
     for at in range(3, reader.end):
         other, dot, last = (one.identifier.lower() for one in reader.lexemes[at - 2 : at + 1])
@@ -305,9 +303,9 @@ def _part(piece: Piece, start: int, end: int) -> Piece:
 
 
 def takes_all_columns(text: str, name: str, columns: Sequence[str]) -> bool:
-    """Whether an expression may mean all columns of the relation `name` without naming them.
+    """Return whether an expression may use all columns of the relation `name` without naming them.
 
-    That is `name.*`, `COLUMNS(…)`, or `name` alone, which stands for the row unless a column is called so.
+    This covers `name.*`, `COLUMNS(…)`, and a bare `name`, which means the row unless a column has that name.
     """
     reader = Reader(text)
     is_column = name.lower() in (column.lower() for column in columns)
@@ -326,7 +324,7 @@ def takes_all_columns(text: str, name: str, columns: Sequence[str]) -> bool:
 
 
 def _names_relation(reader: Reader, index: int) -> bool:
-    """Whether the name at `index` stands in a FROM, or is an alias."""
+    """Return whether the name at `index` is in a FROM clause or is an alias."""
     if reader.word(index - 1) == "AS":
         return True
     depth = reader.depths[index]

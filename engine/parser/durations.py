@@ -1,4 +1,4 @@
-"""Durations as PostgreSQL writes them in settings: `500`, `'5s'`, `'1.5 min'`."""
+"""This module parses and formats PostgreSQL's duration settings: `500`, `'5s'`, `'1.5 min'`."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ _LONGEST_MS = 2**31 - 1
 
 
 def milliseconds(value: str, name: str) -> int:
-    """What a duration means: a number of milliseconds, or with us, ms, s, min, h or d behind.
+    """Convert a duration to milliseconds. The unit is us, ms (the default), s, min, h or d.
 
-    name: what takes the value, for the message. Raises ProgrammingError.
+    `name` identifies the setting in the error message. Raises ProgrammingError.
     """
     found = _DURATION.fullmatch(value)
     if found is not None:
@@ -28,7 +28,7 @@ def milliseconds(value: str, name: str) -> int:
 
 
 def shown(amount_ms: int) -> str:
-    """A duration in its longest unit that leaves no fraction: `1min`; `0` for none."""
+    """Format a duration in the largest unit that divides it, such as `1min`. Zero is `0`."""
     if not amount_ms:
         return "0"
     unit = next((name for name in ("d", "h", "min", "s") if amount_ms % _UNIT_MS[name] == 0), "ms")

@@ -11,9 +11,10 @@ from .lexer import Kind, Lexeme, scan
 
 @dataclass(frozen=True, slots=True)
 class Edit:
-    """What stands in a text from `start` to `end` instead.
+    """An `Edit` replaces the span from `start` to `end` with `text`.
 
-    Where two are put in at one place, the later one stands first: it is outside. closes: it belongs to what ends there.
+    Of two insertions at one offset, the later comes first, as the outer one. `closes` attaches the edit to the text
+    that ends at its offset.
     """
 
     start: int
@@ -35,22 +36,22 @@ def edited(sql: str, edits: Iterable[Edit]) -> str:
 
 
 def in_order(edits: Iterable[Edit]) -> list[Edit]:
-    """The changes as they follow each other in the new text."""
+    """Sort edits into their order in the new text."""
     return [edit for _, edit in sorted(enumerate(edits), key=lambda pair: _order(*pair))]
 
 
 def _order(number: int, edit: Edit) -> tuple[int, int, int]:
-    """What closes comes before what opens at the same place, and both before what takes its place."""
+    """Return a sort key. At one offset, closing insertions precede opening ones, and replacements come last."""
     return edit.start, 0 if edit.closes else 1 if edit.end == edit.start else 2, -number
 
 
 def text_at(lexemes: list[Lexeme], index: int) -> str:
-    """The text of the lexeme at `index`; empty where there is none."""
+    """Return the text of the lexeme at `index`, or an empty string if it is out of range."""
     return lexemes[index].text if 0 <= index < len(lexemes) else ""
 
 
 def folded_at(lexemes: list[Lexeme], index: int) -> str:
-    """A name as PostgreSQL reads it; empty where there is none."""
+    """Return the identifier at `index`, folded as in PostgreSQL, or an empty string if there is none."""
     if not 0 <= index < len(lexemes):
         return ""
     lexeme = lexemes[index]
@@ -60,19 +61,19 @@ def folded_at(lexemes: list[Lexeme], index: int) -> str:
 
 
 def commas(lexemes: list[Lexeme], opening: int, closing: int) -> list[Lexeme]:
-    """The commas between the arguments of a call."""
+    """Return the commas that separate a call's arguments."""
     return [lexemes[at] for at in outermost(lexemes, opening + 1, closing) if lexemes[at].text == ","]
 
 
 def blanked(text: str, spans: Iterable[tuple[int, int]]) -> str:
-    """A text with blanks in these places, so that all else stays in its place."""
+    """Replace spans with spaces, which preserves all other offsets."""
     for start, end in spans:
         text = text[:start] + " " * (end - start) + text[end:]
     return text
 
 
 def with_parameters_replaced(sql: str, replacement: Callable[[str], str | None]) -> str:
-    """Replace each parameter for whose name or number, which is empty for `?`, a function returns a text."""
+    """Replace each parameter with `replacement` of its name or number (empty for `?`), unless that is None."""
     parameters = (one for one in scan(sql) if one.kind is Kind.PARAMETER)
     return edited(
         sql, (Edit(one.start, one.end, new) for one in parameters if (new := replacement(one.text[1:])))

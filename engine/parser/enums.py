@@ -1,4 +1,4 @@
-"""Parses the forms of ALTER TYPE that change an enum, and computes its new labels.
+"""This module parses the forms of ALTER TYPE that change an enum, and computes its new labels.
 
     ALTER TYPE name ADD VALUE [IF NOT EXISTS] 'label' [BEFORE | AFTER 'label']
     ALTER TYPE name RENAME VALUE 'label' TO 'label'
@@ -27,7 +27,7 @@ _USAGE = (
 
 @dataclass(frozen=True, slots=True)
 class AddValue:
-    """neighbor: the label before or after which the new one goes, or None for the end."""
+    """ADD VALUE inserts a label before or after `neighbor`, or at the end if that is None."""
 
     label: str
     if_not_exists: bool
@@ -37,7 +37,7 @@ class AddValue:
 
 @dataclass(frozen=True, slots=True)
 class RenameValue:
-    """A label gets another text and keeps its position."""
+    """RENAME VALUE renames a label and keeps its position."""
 
     old: str
     new: str
@@ -45,7 +45,7 @@ class RenameValue:
 
 @dataclass(frozen=True, slots=True)
 class RenameType:
-    """The type gets another name in its schema."""
+    """RENAME TO renames the type within its schema."""
 
     new: str
 
@@ -54,7 +54,7 @@ Action = AddValue | RenameValue | RenameType
 
 
 def parse_alter_type(sql: str) -> tuple[tuple[str, ...], Action] | None:
-    """Returns the type's name and the action, or None for any other statement. Raises ProgrammingError."""
+    """Return the type's name and the action, or None for any other statement. Raises ProgrammingError."""
     reader = Reader(sql)
     found = name_at(reader.lexemes, 2) if (reader.word(0), reader.word(1)) == ("ALTER", "TYPE") else None
     if found is None or reader.word(found[1]) not in ("ADD", "RENAME"):
@@ -81,7 +81,7 @@ def _action(words: Words) -> Action:
 
 
 def labels_after(labels: Sequence[str], action: Action) -> list[str]:
-    """Returns the labels of an enum after an action. Raises ProgrammingError for a missing or duplicate label."""
+    """Return an enum's labels after an action. Raises ProgrammingError for a missing or duplicate label."""
     changed = list(labels)
     match action:
         case AddValue(label, _, neighbor, is_after):
@@ -94,17 +94,17 @@ def labels_after(labels: Sequence[str], action: Action) -> list[str]:
 
 
 def enum_sql(labels: Sequence[str]) -> str:
-    """Returns the type with these labels, spelled as DuckDB prints it."""
+    """Return the type with these labels, spelled as DuckDB prints it."""
     return f"ENUM({', '.join(map(quote_string, labels))})"
 
 
 def type_body(definition: str) -> str:
-    """Returns what follows AS in the catalog's CREATE TYPE, which contains no names of other types."""
+    """Return what follows AS in the catalog's CREATE TYPE, which contains no names of other types."""
     return definition[next(one.end for one in significant(definition) if one.upper == "AS") :].strip()
 
 
 def labels_in(definition: str) -> list[str] | None:
-    """Returns the labels in the catalog's CREATE TYPE, or None if the type is not an enum."""
+    """Return the labels in the catalog's CREATE TYPE, or None if the type is not an enum."""
     body = significant(type_body(definition))
     if body[0].upper != "ENUM" or body[-1].text != ")":
         return None

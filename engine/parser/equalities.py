@@ -1,7 +1,7 @@
-"""The equalities that a condition requires of one table's columns, for lookups in a key map.
+"""This module extracts the equalities that a condition requires of a table's columns, for key map lookups.
 
-This reads lexemes, because it also runs on WAL records, which name shard tables that the planner does not know.
-Every row that satisfies the condition satisfies the equalities. Forms that are not understood are left out.
+It works on lexemes, because it also runs on WAL records, which name shard tables that the planner does not know. Every
+row that satisfies the condition satisfies the equalities. Unrecognized forms are omitted.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from .reader import Reader
 
 _TYPE = r"w+(?:\(n(?:,n)?\))?"
 _CONSTANT = regex(rf"(?:c?\()*(?:[-+]?n|w?s|p)(?:(?:::|a){_TYPE}|\))*")
-"""A literal or parameter with any casts, in the letters of `_letter`."""
+"""This matches a literal or parameter with optional casts, encoded by `_letter`."""
 _LETTERS = {Kind.NUMBER: "n", Kind.STRING: "s", Kind.PARAMETER: "p", Kind.QUOTED: "q"}
 _OPERATORS = frozenset(
     {
@@ -35,16 +35,16 @@ _OPERATORS = frozenset(
 )
 
 Equalities = dict[str, tuple[str, ...]]
-"""By the folded name of a column, SQL for the values of which it must have one."""
+"""This maps a folded column name to the SQL of its allowed values."""
 
 
 def equalities(
     reader: Reader, start: int, end: int, qualifiers: Collection[str], *, joins: bool = False
 ) -> Equalities:
-    """Return those of the condition between two lexemes.
+    """Return the equalities of the condition between two lexeme indexes.
 
-    qualifiers: the folded names that may precede the table's columns, with an empty one if they may stand alone.
-    joins: whether a value may also be a qualified column of another relation.
+    `qualifiers` are the folded names that may qualify the table's columns; an empty name allows unqualified columns.
+    With `joins`, a value may also be a qualified column of another relation.
     """
 
     def column(first: int, last: int) -> tuple[str, str] | None:

@@ -1,9 +1,9 @@
-"""Statements that become too long when DuckDB writes out what they name.
+"""This module rejects statements that grow too large when DuckDB inlines their references.
 
-It does so with the columns of a SELECT that others of it name, and with WITHs that are not materialised: each that
-names the one before it twice doubles the statement, and 30 of them would take for ever. Nothing can cancel that.
-Promises: what is let through takes a few seconds at most.
-Leaves to others: views and macros.
+DuckDB inlines column aliases within a SELECT, and CTEs that are not materialized. Each one that references its
+predecessor twice doubles the statement, so 30 of them would never finish, and the work cannot be canceled.
+
+Accepted statements take at most a few seconds. Views and macros are not covered.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 
 MAX_LEXEMES = 100_000
-"""Of an expression, once what it names is written out; beside a few times as many as the statement has."""
+"""An expanded expression may have this many lexemes, plus a small multiple of the statement's own count."""
 _FEWEST = 12
-"""Commas between columns or WITHs that can make it so long."""
+"""A statement with fewer commas has too few columns or CTEs to reach the limit."""
 
 _NAME = re.compile(r"[^\W\d]\w*")
 _OPENING = frozenset("([{")
@@ -28,15 +28,15 @@ _NAMES = frozenset({Kind.WORD, Kind.QUOTED})
 _BEFORE_OPERANDS = frozenset(
     {"AND", "OR", "NOT", "IS", "IN", "LIKE", "ILIKE", "COLLATE", "BETWEEN", "THEN", "ELSE"}
 )
-"""Words behind which no alias comes."""
+"""A name after one of these words is an operand, not an alias."""
 
 
 @dataclass(slots=True)
 class _Level:
-    """What is open: the statement, or a parenthesis. common: the name of the WITH that it is, if that is written out.
+    """A `_Level` tracks expanded sizes within the statement or one open bracket.
 
-    size: of the expression that is being read; last: of its last lexeme; total: of the expressions before it.
-    known: what names stand for, as sizes.
+    `common` is the CTE's name if the level is an inlined CTE. `size` measures the current expression, `last` its last
+    lexeme, and `total` the preceding expressions. `known` maps names to their expanded sizes.
     """
 
     common: str = ""
@@ -51,7 +51,7 @@ def check(text: str) -> None:
     if text.count(",") < _FEWEST or "select" not in text.lower():
         return
     if next(islice(_NAME.finditer(text), 3 * _FEWEST, None), None) is None:
-        return  # Long lists of numbers.
+        return  # Skip long lists of numbers.
     lexemes = significant(text)
     levels = [_Level()]
     most = MAX_LEXEMES + 4 * len(lexemes)
@@ -86,7 +86,7 @@ def check(text: str) -> None:
 
 
 def _alias(lexemes: list[Lexeme], end: int) -> str:
-    """The name of the column whose expression ends there; empty if it has none."""
+    """Return the alias of the expression that ends at `end`, or an empty string."""
     if end < 2 or lexemes[end - 1].kind not in _NAMES:
         return ""
     before = lexemes[end - 2]
@@ -97,7 +97,7 @@ def _alias(lexemes: list[Lexeme], end: int) -> str:
 
 
 def _common_table(lexemes: list[Lexeme], opening: int) -> str:
-    """The name of the WITH whose query stands in this parenthesis, if it is NOT MATERIALIZED; else empty."""
+    """Return the name of the NOT MATERIALIZED CTE whose query opens at `opening`, or an empty string."""
     words = [lexeme.upper for lexeme in lexemes[max(0, opening - 3) : opening]]
     if words != ["AS", "NOT", "MATERIALIZED"] or opening < 4:
         return ""

@@ -1,4 +1,4 @@
-"""The options of EXPLAIN: `EXPLAIN ANALYZE …`, `EXPLAIN (ANALYZE, FORMAT json) …`."""
+"""This module parses the options of EXPLAIN: `EXPLAIN ANALYZE …` and `EXPLAIN (ANALYZE, FORMAT json) …`."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ _FALSE = frozenset({"FALSE", "OFF", "0"})
 _ANALYZE = ("ANALYZE", "ANALYSE")
 FORMATS = ("text", "json", "yaml", "html", "graphviz", "mermaid")
 AS_SQL = "sql"
-"""The format of `EXPLAIN (SQL)`: a query that does what the optimized plan does."""
+"""This is the format of `EXPLAIN (SQL)`, which prints a query equivalent to the optimized plan."""
 _AS_TEXT = frozenset({"default", "compact", "query_tree", "query_tree_optimizer", "no_output"})
-"""DuckDB's other names and kinds of text."""
+"""These DuckDB formats are treated as `text`."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExplainParts:
-    """An EXPLAIN taken apart. body_start: 0-based offset of the statement that it is about."""
+    """This is a parsed EXPLAIN. `body_start` is the 0-based offset of the explained statement."""
 
     body_start: int
     analyze: bool = False
@@ -26,7 +26,7 @@ class ExplainParts:
 
 
 def parse_explain(sql: str) -> ExplainParts:
-    """The parts of a statement that begins with EXPLAIN. Raises ProgrammingError for an option that is not one."""
+    """Parse a statement that starts with EXPLAIN. Raises ProgrammingError for an invalid option."""
     lexemes = significant(sql)
     if len(lexemes) > 1 and lexemes[1].upper in _ANALYZE:
         return ExplainParts(_start(lexemes, 2), analyze=True)
@@ -52,12 +52,12 @@ def _start(lexemes: list[Lexeme], index: int) -> int:
 
 
 def _is_query(lexeme: Lexeme) -> bool:
-    """Whether a parenthesis that begins so is one around a query."""
+    """Return whether parentheses that start with this lexeme enclose a query."""
     return lexeme.text == "(" or lexeme.upper in ("SELECT", "WITH", "FROM", "VALUES", "TABLE")
 
 
 def _options(lexemes: list[Lexeme], first: int, closing: int) -> list[list[Lexeme]]:
-    """The lexemes of each option between the parentheses."""
+    """Split the parenthesized option list into the lexemes of each option."""
     options: list[list[Lexeme]] = [[]]
     for lexeme in lexemes[first:closing]:
         if lexeme.text == ",":
@@ -90,7 +90,7 @@ def _format(option: list[Lexeme]) -> str:
 
 
 def _value(option: list[Lexeme]) -> str | None:
-    """What stands behind an option's name, without quotes; None for nothing."""
+    """Return an option's unquoted value, or None if it has none."""
     if len(option) > 2:
         raise _refused(f'syntax error at or near "{option[2].text}"', option[2])
     if len(option) == 1:

@@ -1,8 +1,7 @@
-"""Expressions that DuckDB's optimiser would take too long for.
+"""This module rejects expressions on which DuckDB's optimizer would spend too long.
 
-It takes time that grows with the third power of how many operators stand in a row: half a second for 500, four for 900.
-Meanwhile nothing can cancel it. Promises: what is let through takes a few seconds at most. AND and OR make no rows of
-operators, nor do lists.
+Its time is cubic in the length of an operator chain (half a second for 500, four seconds for 900), and it cannot be
+canceled. Accepted statements take at most a few seconds. AND, OR and lists do not form chains.
 """
 
 from __future__ import annotations
@@ -14,9 +13,9 @@ from ..lazy import dataclass
 from .lexer import Kind, Lexeme, significant
 
 MAX_OPERATORS = 500
-"""In a row, with those within their operands."""
+"""A chain may have this many operators, including those nested in its operands."""
 MAX_ROWS = 4
-"""Of so many operators in a statement; more of shorter ones."""
+"""A statement may have this many maximum-length chains, or more shorter ones."""
 
 _MARKS = "+-*/%^|&~@<>=!.[:"
 _OPERATORS = ("IS", "ISNULL", "NOTNULL", "NOT", "LIKE", "ILIKE", "GLOB", "SIMILAR", "IN", "COLLATE", "AT")
@@ -27,7 +26,7 @@ _PARTS = frozenset(
         *("SET", "VALUES", "UNION", "INTERSECT", "EXCEPT", "LIMIT"),
     }
 )
-"""Words between which operators make a row."""
+"""These keywords end an operator chain."""
 _OPENING = frozenset("([{")
 _CLOSING = frozenset(")]}")
 
@@ -42,14 +41,17 @@ def check(text: str) -> None:
 
 @dataclass(slots=True)
 class _Row:
-    """The operators of an expression. within: the longest row in an operand. longest: of the expressions before it."""
+    """This counts an expression's operator chain.
+
+    `within` is the longest chain in an operand, and `longest` the longest in the preceding expressions.
+    """
 
     operators: int = 0
     within: int = 0
     longest: int = 0
 
     def end(self) -> int:
-        """The expression is over. Returns what it costs beside its operands."""
+        """End the expression and return its cost, excluding that of its operands."""
         length, within = self.operators + self.within, self.within
         self.longest = max(self.longest, length)
         self.operators = self.within = 0
@@ -74,7 +76,7 @@ def _check_operators(lexemes: list[Lexeme]) -> None:
         elif mark in (",", ";") or mark in _PARTS:
             cost += row.end()
         elif mark == ".":
-            row.operators += before[0] == "."  # The first one is between a table and its column.
+            row.operators += before[0] == "."  # The first dot only separates a table from its column.
         elif lexeme.kind is Kind.SYMBOL or mark in _OPERATORS:
             row.operators += 1
         if row.operators + row.within > MAX_OPERATORS or cost > MAX_ROWS * MAX_OPERATORS**3:

@@ -1,6 +1,6 @@
-"""Where a statement names a CSV or JSON file that it reads, with the options that it gives.
+"""This module finds the CSV and JSON files that a statement reads, with their options.
 
-Leaves to others: COPY … FROM (`insert.py`), files that a view or a prepared statement names.
+It does not cover COPY … FROM (`insert.py`), or files named in views or prepared statements.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ _FUNCTIONS = {
     **dict.fromkeys(("READ_JSON", "READ_JSON_AUTO", "READ_NDJSON", "READ_NDJSON_AUTO"), "json"),
 }
 _SOURCES = frozenset({"JOIN", "USING", "PIVOT", "UNPIVOT", "SUMMARIZE", "DESCRIBE"})
-"""Words with a source behind them, besides FROM."""
+"""Like FROM, these keywords precede a row source."""
 _START = "START"
-"""The clause at the beginning of a statement."""
+"""This pseudo-clause marks the start of a statement."""
 _CLAUSES = frozenset(
     {
         *("WITH", "SELECT", "FROM", "WHERE", "GROUP", "HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "SET"),
@@ -30,7 +30,7 @@ _OPENING, _CLOSING = ("(", "[", "{"), (")", "]", "}")
 
 @dataclass(frozen=True, slots=True)
 class Option:
-    """One of a call. value: its first lexeme. start, end: the offsets of all of it, with the comma before it."""
+    """An `Option` is a named argument. `value` is the value's first lexeme, and the span includes the leading comma."""
 
     value: str
     start: int
@@ -39,7 +39,7 @@ class Option:
 
 @dataclass(frozen=True, slots=True)
 class FileSource:
-    """Files in a FROM. kind: `csv` or `json`. sql: what stands there. files: literals or parameters that name them."""
+    """A `FileSource` is a `csv` or `json` source in FROM. `files` are the literals or parameters with its paths."""
 
     kind: str
     sql: str
@@ -49,13 +49,13 @@ class FileSource:
 
 
 def kind_of_file(name: str) -> str | None:
-    """`csv` or `json` by the end of a file's name; None for others."""
+    """Return `csv` or `json` according to a file's extension, or None for other files."""
     ending = name.lower().removesuffix(".gz").removesuffix(".zst").rpartition(".")[2]
     return {"csv": "csv", "tsv": "csv", "json": "json", "jsonl": "json", "ndjson": "json"}.get(ending)
 
 
 def file_sources(text: str) -> Iterator[FileSource]:
-    """Those of a text with numbered parameters."""
+    """Yield the file sources in a text whose parameters are numbered."""
     lexemes = significant(text)
     clauses = [_START]
     for at, lexeme in enumerate(lexemes[:-1]):
@@ -66,7 +66,7 @@ def file_sources(text: str) -> Iterator[FileSource]:
             clauses = clauses[:-1] or [_START]
         elif lexeme.upper in _CLAUSES and (
             clauses[-1] or lexemes[at - 1].text == "("
-        ):  # Not trim('x' FROM 'y').
+        ):  # This excludes trim('x' FROM 'y').
             clauses[-1] = lexeme.upper
         is_before_source = lexeme.upper in _SOURCES or (
             clauses[-1] == "FROM" and (lexeme.upper == "FROM" or lexeme.text == ",")
@@ -85,7 +85,7 @@ def file_sources(text: str) -> Iterator[FileSource]:
 
 
 def _files(lexemes: Sequence[Lexeme]) -> Sequence[Lexeme]:
-    """What names the files in a call: its first argument, or the items of a list. None of what has to be computed."""
+    """Return the paths in a call's first argument, which may be a list, or nothing if any is computed."""
     named = lexemes[: _end_of_value(lexemes, 0) + 1]
     if named and named[0].text == "[":
         named = named[1:-1]
@@ -97,7 +97,7 @@ def _files(lexemes: Sequence[Lexeme]) -> Sequence[Lexeme]:
 
 
 def _options(lexemes: list[Lexeme]) -> dict[str, Option]:
-    """`, name = value` of a call, by folded name."""
+    """Return a call's `name = value` options by folded name."""
     return {
         lexemes[at].identifier.lower(): Option(
             lexemes[at + 2].text, lexemes[at - 1].start, lexemes[end - 1].end
@@ -108,7 +108,7 @@ def _options(lexemes: list[Lexeme]) -> dict[str, Option]:
 
 
 def _end_of_value(lexemes: Sequence[Lexeme], start: int) -> int:
-    """The index of the last lexeme of the value that begins at `start`."""
+    """Return the index of the last lexeme of the value that begins at `start`."""
     depth = 0
     for at in range(start, len(lexemes)):
         if depth == 0 and lexemes[at].text == ",":

@@ -1,4 +1,4 @@
-"""The places where a query reads a table only under equalities, so that other rows may be left out of it."""
+"""This module finds table references that a query filters by equalities, so that other rows can be skipped."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ _SEES_OTHER_ROWS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class FilteredTable:
-    """The first table of a FROM clause. start, end: the span of its name. equal: what WHERE requires of it."""
+    """This is the first table of a FROM clause, with the span of its name and the equalities that WHERE requires."""
 
     name: tuple[str, ...]
     start: int
@@ -58,7 +58,7 @@ class FilteredTable:
 
 @by_text
 def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
-    """Return those of a query whose parameters are numbered, in the order of its text."""
+    """Return the filtered tables, in text order, of a query whose parameters are numbered."""
     reader = Reader(sql)
     words = [lexeme.identifier.lower() for lexeme in reader.lexemes]
     if not _SEES_OTHER_ROWS.isdisjoint(words):

@@ -1,8 +1,7 @@
-"""A statement's shape: its text with literals taken out, so that statements that differ only in values are one.
+"""This module computes a statement's shape, which is its text with the literals replaced by placeholders.
 
-Promises: two texts of one shape have the same lexemes but for the values of string and number literals, blanks and
-comments; a number never meets a string of the same place. Costs a few microseconds.
-Leaves to others: what may be concluded from the shape (`planner/cache.py` uses it for routing only).
+Texts of one shape have the same lexemes, apart from literal values, whitespace and comments. A number never matches a
+string. Computing a shape takes a few microseconds. `planner/cache.py` uses shapes only for routing.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from ..lazy import regex
 from .edits import with_parameters_replaced
 from .text_cache import LONGEST_TEXT, by_text
 
-# What has no literals is one part, as long as it can be: each part costs a fraction of a microsecond.
+# Text without literals is matched in maximal runs, because each match costs a fraction of a microsecond.
 _PART = regex(
     r"""
       (?P<fixed>(?:
@@ -36,7 +35,7 @@ _FIXED, _STRING, _NUMBER = 1, 2, 3
 
 @by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
-    """The shape of `text` and its literals in order, quotes included; None for a text too unusual for the fast road."""
+    """Return a text's shape and its literals as written, or None if it is too unusual for the fast path."""
     if len(text) > LONGEST_TEXT:
         return None
     text = without_terminator(text)
@@ -68,7 +67,7 @@ def without_terminator(text: str) -> str:
 
 
 def with_literals(shape: str, literals: Sequence[str]) -> str:
-    """A text of this shape. literals: as many as the shape has, each of the kind that it has there."""
+    """Fill a shape with literals, which must match its placeholders in number and kind."""
     left = iter(literals)
     return "".join(
         next(left) if part.lastindex in (_STRING, _NUMBER) else part.group() for part in _PART.finditer(shape)
@@ -76,11 +75,11 @@ def with_literals(shape: str, literals: Sequence[str]) -> str:
 
 
 _DIGITS_MAX = 4300
-"""Of a whole number that Python reads. DuckDB takes those of more than 39 for doubles, as which these are infinite."""
+"""Python parses integers of up to this many digits. DuckDB reads over 39 as a double, here an infinite one."""
 
 
 def literal_value(literal: str) -> int | Decimal | float | str:
-    """The value of a literal as DuckDB reads it: whole numbers, decimals, doubles (with an exponent), strings."""
+    """Convert a literal as DuckDB does, to an integer, a decimal, a double (with an exponent) or a string."""
     if literal[0] == "'":
         return literal[1:-1].replace("''", "'")
     if literal.isdigit() and len(literal) <= _DIGITS_MAX:
@@ -91,7 +90,7 @@ def literal_value(literal: str) -> int | Decimal | float | str:
 
 
 def number_parameters(text: str) -> str:
-    """`text` with each bare `?` given its number, `$1`, `$2`, …: the same statement for DuckDB, and each findable."""
+    """Replace each bare `?` with `$1`, `$2`, …, which is equivalent but makes each parameter identifiable."""
     numbers = count(1)
     return (
         with_parameters_replaced(text, lambda name: None if name else f"${next(numbers)}")

@@ -1,8 +1,7 @@
-"""Full names for DuckDB's functions in the macros that duckraft makes for itself.
+"""This module qualifies the DuckDB functions that duckraft's internal macros call.
 
-DuckDB looks for what a macro calls when somebody calls the macro, and macros of users come before its own functions:
-one called `lower` would change what ours find.
-Leaves to others: SQL that is put together for one statement, which is written with the full names.
+DuckDB resolves a macro's calls at each use, and user macros take precedence over built-in functions, so a user macro
+named `lower` would change internal results. SQL generated for a single statement uses qualified names directly.
 """
 
 from __future__ import annotations
@@ -10,9 +9,9 @@ from __future__ import annotations
 import re
 
 _CALL = re.compile(r"(?<![\w.'\"])(?<!\bAS )(?!coalesce\(|unnest\()([a-z]\w*\()")
-"""A call as we write it, in small letters. COALESCE and UNNEST are DuckDB's grammar: no macro takes their place."""
+"""This matches a lowercase call. COALESCE and UNNEST are part of DuckDB's grammar and cannot be shadowed."""
 
 
 def with_full_names(sql: str) -> str:
-    """Our own SQL with the full name of each of DuckDB's functions that it calls."""
+    """Qualify each function call in internal SQL with `system.main`."""
     return _CALL.sub(r"system.main.\1", sql)

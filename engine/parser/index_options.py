@@ -1,8 +1,9 @@
-"""What PostgreSQL's clients declare of an index and DuckDB forgets, as options in the index's own definition.
+"""This module stores the PostgreSQL index properties that DuckDB drops as options in the index's DDL.
 
     CREATE INDEX live ON posts (title, due) WITH (declared_orders = 'DESC,', declared_condition = 'status = 1')
 
-DuckDB stores options and ignores these. They are for display only: the index has all rows, in no order that counts.
+DuckDB stores these options but ignores them. They are for display only: the index covers all rows, in no meaningful
+order.
 """
 
 from __future__ import annotations
@@ -18,14 +19,17 @@ _ORDERS, CONDITION = "declared_orders", "declared_condition"
 
 @dataclass(frozen=True, slots=True)
 class IndexOptions:
-    """orders: for each key such as `DESC NULLS LAST`, or none if all have the default. condition: of its WHERE."""
+    """`IndexOptions` holds an index's declared sort orders and WHERE condition.
+
+    `orders` has one entry per key, such as `DESC NULLS LAST`, or is empty if all keys use the default.
+    """
 
     orders: tuple[str, ...] = ()
     condition: str = ""
 
     @classmethod
     def of(cls, definition: str) -> IndexOptions:
-        """Those in a CREATE INDEX."""
+        """Read the options from a CREATE INDEX."""
         lexemes = significant(definition)
         given = {name.text: value.string for name, value in zip(lexemes, lexemes[2:], strict=False)}
         orders = given.get(_ORDERS)
@@ -33,7 +37,7 @@ class IndexOptions:
 
     @staticmethod
     def orders_of(keys: Sequence[Sequence[str]]) -> tuple[str, ...]:
-        """The orders as PostgreSQL shows them. keys: for each, the words after its expression."""
+        """Return the sort orders as PostgreSQL shows them, given the words after each key expression."""
         orders = tuple(
             ("DESC NULLS LAST" if "LAST" in words else "DESC")
             if "DESC" in words
@@ -44,7 +48,7 @@ class IndexOptions:
 
     @property
     def sql(self) -> str:
-        """The clause that keeps them, with a blank before it; empty if there are none."""
+        """Return the WITH clause with a leading space, or an empty string if there are no options."""
         values = ((_ORDERS, ",".join(self.orders)), (CONDITION, self.condition))
         listed = ", ".join(f"{name} = {quote_string(value)}" for name, value in values if value)
         return f" WITH ({listed})" if listed else ""

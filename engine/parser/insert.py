@@ -1,6 +1,6 @@
-"""INSERT and COPY … FROM taken apart, by their lexemes.
+"""This module parses INSERT and COPY … FROM into parts of the user's own text.
 
-Promises: the parts are the user's own text. What is not one of the known forms gives None, and DuckDB judges the text.
+Unrecognized forms give None, and are left for DuckDB to validate.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from .text_cache import by_text
 
 @dataclass(frozen=True, slots=True)
 class InsertParts:
-    """An INSERT in pieces.
+    """`InsertParts` holds a parsed INSERT.
 
-    verb: `INSERT INTO`, `INSERT OR REPLACE INTO` or `INSERT OR IGNORE INTO`. prefix: a leading WITH.
-    columns: as listed, or None. by_name: BY NAME. query: what gives the rows, with any leading WITH; is_values: it is a
-    VALUES list or DEFAULT VALUES. tail: ON CONFLICT and RETURNING; returning: whether there is one.
-    body: from behind the target's name to the tail, for an INSERT into a table of another name; body_start: its offset.
-    listed_rows: how many a VALUES list has, where they may be in conflict with others; else 0.
+    - `verb` is `INSERT INTO`, `INSERT OR REPLACE INTO` or `INSERT OR IGNORE INTO`, and `prefix` is a leading WITH.
+    - `query` produces the rows and includes the prefix. `is_values` marks a VALUES list or DEFAULT VALUES.
+    - `tail` has ON CONFLICT and RETURNING.
+    - `body`, at offset `body_start`, runs from after the target to the tail, for retargeting the INSERT.
+    - `listed_rows` counts the VALUES rows if the statement handles conflicts, and is otherwise 0.
     """
 
     verb: str
@@ -41,28 +41,28 @@ class InsertParts:
 
     @property
     def on_conflict(self) -> str:
-        """The tail without RETURNING."""
+        """Return the tail without RETURNING."""
         return split_returning(self.tail)[0]
 
     @property
     def resolves(self) -> bool:
-        """Whether it says what becomes of rows in conflict with others."""
+        """Return whether the statement specifies conflict handling."""
         return self.verb != "INSERT INTO" or self.tail[:2].upper() == "ON"
 
     @property
     def updates_several(self) -> bool:
-        """Whether it updates rows in conflict, and may have more than one row for them."""
+        """Return whether the statement updates on conflict and may have several input rows."""
         updates = self.verb == "INSERT OR REPLACE INTO" or self._conflict_word == "UPDATE"
         return updates and (not self.is_values or self.listed_rows > 1)
 
     @property
     def ignores(self) -> bool:
-        """Whether rows in conflict are left out."""
+        """Return whether conflicting rows are skipped."""
         return self.verb == "INSERT OR IGNORE INTO" or self._conflict_word == "NOTHING"
 
     @property
     def _conflict_word(self) -> str:
-        """What stands behind the DO of ON CONFLICT; an empty string without one."""
+        """Return the keyword after ON CONFLICT … DO, or an empty string."""
         reader = Reader(self.tail)
         do = reader.find(0, "DO") if reader.word(0) == "ON" else None
         return "" if do is None else reader.word(do + 1)
@@ -70,9 +70,10 @@ class InsertParts:
 
 @dataclass(frozen=True, slots=True)
 class CopyParts:
-    """A COPY … FROM in pieces. file: the SQL expression of the file. options: (name, SQL text of the value) pairs.
+    """`CopyParts` holds a parsed COPY … FROM.
 
-    name_end, file_start: the offsets where the table's name ends and the file begins.
+    `file` is an SQL expression at offset `file_start`, and `options` are (name, SQL value) pairs. The table name ends
+    at offset `name_end`.
     """
 
     name: tuple[str, ...]
@@ -85,9 +86,10 @@ class CopyParts:
 
 @dataclass(frozen=True, slots=True)
 class ConflictUpdate:
-    """ON CONFLICT DO UPDATE in pieces. target: the columns of the conflict, or None. columns: those that it sets.
+    """`ConflictUpdate` holds a parsed ON CONFLICT DO UPDATE.
 
-    sets: the text behind SET. condition: that behind its WHERE; returning: that behind RETURNING.
+    `target` has the conflict columns, if given, and `columns` the assigned ones. `sets`, `condition` and `returning`
+    are the text after SET, WHERE and RETURNING.
     """
 
     target: tuple[str, ...] | None
@@ -98,7 +100,7 @@ class ConflictUpdate:
 
 
 def parse_conflict(tail: str) -> ConflictUpdate | None:
-    """Take the tail of an INSERT apart, if it is an ON CONFLICT DO UPDATE."""
+    """Parse an INSERT's tail, or return None if it is not ON CONFLICT DO UPDATE."""
     reader = Reader(tail)
     do = reader.find(0, "DO")
     if do is None or reader.word(do + 1) != "UPDATE" or reader.word(do + 2) != "SET":
@@ -126,9 +128,9 @@ def parse_conflict(tail: str) -> ConflictUpdate | None:
 
 
 def without_conflict_target(text: str) -> str:
-    """An INSERT with a column for a target of ON CONFLICT that DuckDB cannot parse: a constraint, or expressions.
+    """Substitute a dummy column for a constraint or expression ON CONFLICT target, which DuckDB cannot parse.
 
-    Such a one only names a key, and is never computed. Its WHERE stays.
+    Such a target only names a key and is never evaluated. Its WHERE is preserved.
     """
     parts = parse_insert(text) if "CONFLICT" in text.upper() else None
     if parts is None:
@@ -146,7 +148,7 @@ def without_conflict_target(text: str) -> str:
 
 @by_text
 def parse_insert(text: str) -> InsertParts | None:
-    """Take apart an INSERT."""
+    """Parse an INSERT, or return None for an unrecognized form."""
     lexemes = significant(text)
     index = find_word(lexemes, "INSERT")
     if index is None:
@@ -185,7 +187,7 @@ def parse_insert(text: str) -> InsertParts | None:
         alias=alias,
         columns=columns,
         by_name=by_name,
-        # A query with a WITH of its own may stand behind the other one only in parentheses.
+        # A query with its own WITH can follow the prefix only in parentheses.
         query=f"{prefix}SELECT * FROM ({query}\n)" if prefix else query,
         is_values=is_values,
         body=text[lexemes[body_start].start : lexemes[end - 1].end],
@@ -198,7 +200,7 @@ def parse_insert(text: str) -> InsertParts | None:
 
 @by_text
 def parse_copy(text: str) -> CopyParts | None:
-    """Take apart a COPY … FROM."""
+    """Parse a COPY … FROM, or return None for an unrecognized form."""
     lexemes = significant(text)
     found = name_at(lexemes, 1)
     if found is None:
@@ -221,7 +223,7 @@ def parse_copy(text: str) -> CopyParts | None:
 
 
 def _options(text: str, lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], ...] | None:
-    """`(FORMAT csv, HEADER, DELIMITER '|')` as pairs; an option without a value is true."""
+    """Parse `(FORMAT csv, HEADER, DELIMITER '|')` into pairs. An option without a value is true."""
     if lexemes[index].text != "(":
         return _bare_options(lexemes, index)
     closing = matching_parenthesis(lexemes, index)
@@ -237,7 +239,7 @@ def _options(text: str, lexemes: list[Lexeme], index: int) -> tuple[tuple[str, s
 
 
 def _bare_options(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], ...] | None:
-    """The same without parentheses, as PostgreSQL had it first: `CSV HEADER DELIMITER AS '|'`."""
+    """Parse PostgreSQL's legacy option syntax, such as `CSV HEADER DELIMITER AS '|'`."""
     options: list[tuple[str, str]] = []
     while index < len(lexemes):
         word = _upper(lexemes, index)
@@ -262,7 +264,7 @@ def _upper(lexemes: list[Lexeme], index: int) -> str:
 
 
 def _column_list(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, ...] | None, int]:
-    """A parenthesis that holds nothing but names, if one comes next."""
+    """Return the parenthesized names at `index`, if any, and the index after them."""
     if index >= len(lexemes) or lexemes[index].text != "(":
         return None, index
     closing = matching_parenthesis(lexemes, index)
@@ -278,11 +280,11 @@ def _column_list(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, ...] | N
 
 
 def _tail(lexemes: list[Lexeme], index: int) -> int:
-    """Where ON CONFLICT or RETURNING begins, or the end."""
+    """Return the index of ON CONFLICT or RETURNING, or the number of lexemes."""
     conflict = index
     while (at := find_word(lexemes, "ON", start=conflict)) is not None:
         behind = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
-        # Otherwise it is the ON of a join by a column that is called so.
+        # Otherwise this is a join condition on a column named `conflict`.
         is_named = behind.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
         if _upper(lexemes, at + 1) == "CONFLICT" and (behind.upper() in ("DO", "(") or is_named):
             return at
@@ -292,7 +294,7 @@ def _tail(lexemes: list[Lexeme], index: int) -> int:
 
 
 def with_one_row(sql: str) -> str:
-    """An INSERT of constants alone with one row of them: the parser need not read a thousand."""
+    """Reduce an INSERT of only constants to one dummy row, so that the parser need not read them all."""
     lexemes = significant(sql)
     if not lexemes or lexemes[0].upper != "INSERT":
         return sql
@@ -305,7 +307,7 @@ def with_one_row(sql: str) -> str:
 
 
 def _is_constant(lexeme: Lexeme) -> bool:
-    """Whether a lexeme in the rows of an INSERT is a constant, or stands between them."""
+    """Return whether a lexeme in a VALUES list is a constant or punctuation."""
     is_text = lexeme.kind is Kind.STRING and lexeme.text.startswith("'")
     is_between = lexeme.text in ("(", ")", ",", "-", ";")
     return (

@@ -1,4 +1,4 @@
-"""The isolation levels of transactions, and their names."""
+"""This module defines the transaction isolation levels and their names."""
 
 from __future__ import annotations
 
@@ -6,10 +6,7 @@ from enum import StrEnum
 
 
 class Isolation(StrEnum):
-    """What a transaction may see of others that run beside it, from the weakest to the strongest level.
-
-    READ_UNCOMMITTED is served as READ_COMMITTED.
-    """
+    """These are the isolation levels, from weakest to strongest. READ_UNCOMMITTED behaves as READ_COMMITTED."""
 
     READ_UNCOMMITTED = "read uncommitted"
     READ_COMMITTED = "read committed"
@@ -18,7 +15,7 @@ class Isolation(StrEnum):
 
     @property
     def sees_anew(self) -> bool:
-        """Whether each statement sees what is there when it begins, and keeps nothing of what it has read."""
+        """Return whether each statement takes a new snapshot and retains nothing from its reads."""
         return self in (Isolation.READ_UNCOMMITTED, Isolation.READ_COMMITTED)
 
 
@@ -29,9 +26,9 @@ LEVELS = {
     ("SNAPSHOT",): Isolation.REPEATABLE_READ,
     ("SERIALIZABLE",): Isolation.SERIALIZABLE,
 }
-"""The words that name them."""
+"""This maps SQL keywords to isolation levels."""
 
 
 def isolation_level(value: str) -> Isolation | None:
-    """The level that a text such as `repeatable read` names; None if it names none."""
+    """Return the level named by a text such as `repeatable read`, or None."""
     return LEVELS.get(tuple(value.upper().split()))

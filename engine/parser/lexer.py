@@ -1,9 +1,10 @@
-"""The lexemes of DuckDB's SQL, with their places in the text.
+"""The lexer splits DuckDB SQL into lexemes with their offsets.
 
-Promises: it never fails and never changes anything: the lexemes, and the blanks between them, add up to the text. It
-knows quotes, dollar quotes, escape strings and nested comments, so a semicolon or a keyword inside one of those is not
-taken for a real one. It costs about half a microsecond a lexeme, so it can run before the plan cache.
-Leaves to others: grammar (sqlglot and DuckDB), meaning (`classify.py`, `clauses.py`).
+It never fails and is lossless: the lexemes and the whitespace between them reproduce the text. It understands quotes,
+dollar quotes, escape strings and nested comments, and so ignores semicolons and keywords inside them. At about half a
+microsecond per lexeme, it can run before the plan cache.
+
+sqlglot and DuckDB check the grammar; modules such as `classify.py` and `clauses.py` interpret the lexemes.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from ..lazy import dataclass, regex
 
 
 class Kind(IntEnum):
-    """What a lexeme is. UNFINISHED is a quote or comment that the text ends inside of."""
+    """These are the kinds of lexeme. UNFINISHED is an unterminated quote or comment."""
 
     WORD = 1
     QUOTED = 2
@@ -33,7 +34,7 @@ class Kind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Lexeme:
-    """One lexeme: its kind, its text, and where it starts (0-based, in characters)."""
+    """A `Lexeme` is one token with its kind, text and 0-based character offset."""
 
     kind: Kind
     text: str
@@ -41,17 +42,17 @@ class Lexeme:
 
     @property
     def end(self) -> int:
-        """The offset just behind it."""
+        """Return the offset just after the lexeme."""
         return self.start + len(self.text)
 
     @property
     def upper(self) -> str:
-        """A bare word in upper case; an empty string for every other kind, so that comparing is enough."""
+        """Return a bare word in uppercase, or an empty string for other kinds, for comparison with keywords."""
         return self.text.upper() if self.kind is Kind.WORD else ""
 
     @property
     def identifier(self) -> str:
-        """The name that a word or a quoted identifier stands for."""
+        """Return the text with any identifier quotes removed."""
         if self.kind is not Kind.QUOTED:
             return self.text
         quote = self.text[0]
@@ -59,12 +60,12 @@ class Lexeme:
 
     @property
     def value(self) -> str:
-        """Its text without quotes, where a string, a name and a number are all allowed."""
+        """Return the unquoted text of a string, name or number."""
         return self.identifier if (string := self.string) is None else string
 
     @property
     def string(self) -> str | None:
-        """The text that a string stands for; None for what is no string, or one of bits or with Unicode escapes."""
+        """Return a string literal's value, or None for other lexemes and for bit or Unicode-escape strings."""
         if self.kind is not Kind.STRING:
             return None
         if self.text[0] == "'":
@@ -76,17 +77,17 @@ class Lexeme:
         return None
 
 
-# As DuckDB has them: characters beyond ASCII are letters, and most control characters, but for these blanks. Whoever
-# could write a text that DuckDB cuts in another way could hide a statement from everything that looks at it before.
+# As in DuckDB, non-ASCII and most control characters are letters, except for this whitespace. Any difference from
+# DuckDB's tokenizer would let an attacker hide a statement from the checks that precede it.
 _BLANKS = r"\t-\r \xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff"
 _LETTER = rf"[^{_BLANKS}!-@\[-^`{{-~]"
 _NAME = rf"[^{_BLANKS}!-#%-/:-@\[-^`{{-~]"
-"""Letters, digits and `$`. Sets that name what is not in them compile a hundred times faster."""
+"""This matches letters, digits and `$`. Negated character classes compile a hundred times faster."""
 _TAG = rf"[^{_BLANKS}!-/:-@\[-^`{{-~]"
 _DIGITS = "[0-9]+(?:_[0-9]+)*"
 
-# The order of the groups is that of Kind: `lastindex` of a match is its kind. Strings with a prefix come before words.
-# A sign after `=` belongs to the value, as in DuckDB.
+# `_GROUP_KINDS` maps a match's `lastindex` to its kind. Prefixed strings take precedence over words. A sign after `=`
+# belongs to the value, as in DuckDB.
 PATTERN = re.compile(
     rf"""
       ((?!(?:[eExX]|[uU]&)'){_LETTER}{_NAME}*)
@@ -126,24 +127,24 @@ _LONG = 16_384
 
 
 def scan(text: str) -> list[Lexeme]:
-    """All lexemes of `text` in order, comments among them, blanks left out."""
+    """Return all lexemes of `text` in order, including comments but not whitespace."""
     return list(_remembered(text) if len(text) <= _LONG else _remembered_long(text))
 
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
 def _remembered(text: str) -> tuple[Lexeme, ...]:
-    """The lexemes of one of the last texts: several parts of the planner look at the same statement."""
+    """Lex a text with caching, because several parts of the planner scan the same statement."""
     return tuple(read_lexemes(text))
 
 
 @lru_cache(maxsize=_REMEMBERED_LONG_TEXTS)
 def _remembered_long(text: str) -> tuple[Lexeme, ...]:
-    """The same of long texts, of which few are kept: a lexeme takes more memory than its text."""
+    """Lex a long text with a smaller cache, because lexemes take more memory than their text."""
     return tuple(read_lexemes(text))
 
 
 def read_lexemes(text: str, position: int = 0) -> Iterator[Lexeme]:
-    """The lexemes of `text` from `position` on, one after the other, for whoever may stop or needs them once."""
+    """Yield the lexemes from `position` onward, lazily and without caching."""
     length = len(text)
     while True:
         blank = _BLANK.match(text, position)
@@ -179,12 +180,12 @@ def leading(text: str, count: int) -> list[Lexeme]:
 
 
 def significant(text: str) -> list[Lexeme]:
-    """The lexemes of `text` without its comments."""
+    """Return the lexemes of `text` without comments."""
     return [lexeme for lexeme in scan(text) if lexeme.kind is not Kind.COMMENT]
 
 
 def _unescaped(found: re.Match[str]) -> str:
-    """What an escape in an escape string stands for."""
+    """Decode one escape sequence of an escape string."""
     if found[0] == "''":
         return "'"
     if found[5] is not None:
@@ -194,7 +195,7 @@ def _unescaped(found: re.Match[str]) -> str:
 
 
 def _end_of_comment(text: str, start: int) -> tuple[int, Kind]:
-    """Where the block comment at `start` ends; DuckDB's nest, as PostgreSQL's do."""
+    """Return the end and kind of the block comment at `start`. Comments nest, as in DuckDB and PostgreSQL."""
     depth = 0
     for mark in _COMMENT_MARK.finditer(text, start):
         depth += 1 if mark.group() == "/*" else -1
@@ -204,7 +205,7 @@ def _end_of_comment(text: str, start: int) -> tuple[int, Kind]:
 
 
 def matching_parenthesis(lexemes: list[Lexeme], opening: int) -> int | None:
-    """The index of the lexeme that closes the parenthesis at index `opening`, or None if none does."""
+    """Return the index of the parenthesis that closes the one at `opening`, or None."""
     depth = 0
     for index in range(opening, len(lexemes)):
         symbol = lexemes[index].text if lexemes[index].kind is Kind.SYMBOL else ""

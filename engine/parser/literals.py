@@ -1,4 +1,4 @@
-"""Queries that give the same row whenever they are asked, such as `SELECT 1`, which keeps connections alive."""
+"""This module recognizes constant queries, such as the keepalive `SELECT 1`."""
 
 from __future__ import annotations
 
@@ -13,5 +13,5 @@ _LONGEST = 200
 
 
 def selects_literals(text: str) -> bool:
-    """Whether a text is a SELECT of literals and nothing else."""
+    """Return whether a text is a SELECT of only literals."""
     return len(text) <= _LONGEST and _QUERY.fullmatch(text) is not None

@@ -1,9 +1,9 @@
-"""Locks in SQL, from text to a value: LOCK and UNLOCK, and SELECT … FOR UPDATE.
+"""This module parses LOCK, UNLOCK and SELECT … FOR UPDATE.
 
-Promises: a locking clause is cut off so that what remains is the user's own text, each character at its place; what
-is misspelt is a ProgrammingError at its place. What looks like a locking clause and is none (a column named `share` in
-`substring(x FOR share)`) is left alone.
-Leaves to others: `pg_advisory_lock()` and its like (`advisory.py`), what the statements do (`commands/locks.py`).
+Locking clauses are blanked out, so the rest of the user's text keeps its offsets. Syntax errors raise ProgrammingError
+with a position. Lookalikes, such as the column in `substring(x FOR share)`, are left alone.
+
+`advisory.py` parses advisory locks, and `commands/locks.py` executes the statements.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .words import Words
 
 
 class Wait(StrEnum):
-    """What to do about a lock that another holds: wait for it, raise 55P03, or do without the row."""
+    """On a lock conflict, a statement waits, raises 55P03, or skips the row."""
 
     WAIT = "wait"
     NOWAIT = "nowait"
@@ -31,7 +31,7 @@ class Wait(StrEnum):
 
 
 class TableMode(StrEnum):
-    """The modes of LOCK TABLE, which are PostgreSQL's."""
+    """These are the modes of LOCK TABLE, as in PostgreSQL."""
 
     ACCESS_SHARE = "ACCESS SHARE"
     ROW_SHARE = "ROW SHARE"
@@ -45,9 +45,9 @@ class TableMode(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RowLock:
-    """One locking clause. shared: FOR SHARE, FOR KEY SHARE. tables: behind OF, aliases or names; none for all.
+    """A `RowLock` is one locking clause, whose FOR is at the 1-based `position`.
 
-    position: where FOR stands, from 1.
+    `shared` means FOR SHARE or FOR KEY SHARE. `tables` has the names or aliases after OF, and is empty for all tables.
     """
 
     shared: bool
@@ -58,7 +58,7 @@ class RowLock:
 
 @dataclass(frozen=True, slots=True)
 class LockingSelect:
-    """A SELECT whose locking clauses were cut off. sql: the rest, with blanks in their place."""
+    """This is a SELECT split into its locking clauses and the `sql` in which they are blanked out."""
 
     sql: str
     locks: tuple[RowLock, ...]
@@ -66,9 +66,10 @@ class LockingSelect:
 
 @dataclass(frozen=True, slots=True)
 class LockResource:
-    """LOCK RESOURCE 'name'. timeout_ms: None for the session's lock_timeout, 0 for as long as it takes.
+    """This is a parsed LOCK RESOURCE 'name'.
 
-    ttl_ms: its time to live; None: it has none. token: of such a lock that is to live longer.
+    `timeout_ms` is None for the session's lock_timeout, and 0 to wait forever. `ttl_ms` is the optional time to live,
+    and `token` identifies a TTL lock to renew.
     """
 
     name: str
@@ -81,7 +82,7 @@ class LockResource:
 
 @dataclass(frozen=True, slots=True)
 class UnlockResource:
-    """UNLOCK RESOURCE 'name'. token: of a lock with a time to live."""
+    """This is a parsed UNLOCK RESOURCE 'name'. `token` identifies a TTL lock."""
 
     name: str
     token: int | None = None
@@ -89,7 +90,7 @@ class UnlockResource:
 
 @dataclass(frozen=True, slots=True)
 class LockTable:
-    """LOCK [TABLE] names. positions: where each name stands, from 1."""
+    """This is a parsed LOCK [TABLE]. `positions` has the 1-based position of each table name."""
 
     tables: tuple[tuple[str, ...], ...]
     positions: tuple[int, ...]
@@ -110,7 +111,7 @@ _QUERY_WORDS = frozenset({"SELECT", "WITH", "FROM", "TABLE", "VALUES"})
 
 
 def parse_lock(text: str) -> LockStatement:
-    """The statement in `text`, which begins with LOCK or UNLOCK. Raises ProgrammingError."""
+    """Parse a statement that starts with LOCK or UNLOCK. Raises ProgrammingError."""
     words = Words(text, _LOCK_USAGE)
     verb = words.name().upper()
     statement: LockStatement
@@ -126,14 +127,14 @@ def parse_lock(text: str) -> LockStatement:
 
 
 def may_lock_rows(text: str) -> bool:
-    """Whether a text may have a locking clause."""
+    """Return whether a text may have a locking clause."""
     return "for" in text.lower() and _FOR.search(text) is not None and _STRENGTH.search(text) is not None
 
 
 def parse_row_locks(text: str) -> LockingSelect | None:
-    """A query with its locking clauses cut off; None if it has none.
+    """Separate a query from its locking clauses, or return None if it has none.
 
-    Raises ProgrammingError, and NotSupportedError for a clause in a subquery.
+    Raises ProgrammingError, or NotSupportedError for a clause in a subquery.
     """
     if not may_lock_rows(text):
         return None
@@ -150,7 +151,7 @@ def parse_row_locks(text: str) -> LockingSelect | None:
 
 
 def without_row_locks(text: str) -> str:
-    """A statement with blanks in the place of all its locking clauses. Raises ProgrammingError."""
+    """Blank out all locking clauses in a statement. Raises ProgrammingError."""
     if not may_lock_rows(text):
         return text
     reader = Reader(text)
@@ -161,7 +162,7 @@ def without_row_locks(text: str) -> str:
 
 
 def locking_subquery(reader: Reader) -> tuple[int, int] | None:
-    """The parentheses around the first subquery that has a locking clause, by index. Raises ProgrammingError."""
+    """Return the indexes of the parentheses around the first locking subquery, or None. Raises ProgrammingError."""
     for start, *_ in _clauses(reader):
         if reader.depths[start] > 0:
             opening = _opening(reader, start)
@@ -171,7 +172,7 @@ def locking_subquery(reader: Reader) -> tuple[int, int] | None:
 
 
 def _clauses(reader: Reader) -> Iterator[tuple[int, int, RowLock]]:
-    """Each locking clause with the span of its lexemes."""
+    """Yield (start index, end index, lock) for each locking clause."""
     for index in range(reader.end):
         behind = _behind_strength(reader, index)
         if behind is not None and (reader.depths[index] == 0 or _in_query(reader, index)):
@@ -180,7 +181,7 @@ def _clauses(reader: Reader) -> Iterator[tuple[int, int, RowLock]]:
 
 
 def _behind_strength(reader: Reader, index: int) -> int | None:
-    """The index behind `FOR UPDATE` or the like at `index`; None if nothing of the kind stands there."""
+    """Return the index after a lock strength such as `FOR UPDATE` at `index`, or None if there is none."""
     if reader.word(index) != "FOR":
         return None
     for words in _STRENGTHS:
@@ -191,7 +192,7 @@ def _behind_strength(reader: Reader, index: int) -> int | None:
 
 
 def _in_query(reader: Reader, index: int) -> bool:
-    """Whether the innermost bracket around `index` begins with a query."""
+    """Return whether the innermost bracket around `index` encloses a query."""
     opening = _opening(reader, index)
     return reader.word(opening + 1) in _QUERY_WORDS or reader.symbol(opening + 1) == "("
 
@@ -202,7 +203,7 @@ def _opening(reader: Reader, index: int) -> int:
 
 
 def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:
-    """The locking clause at `start`, whose strength ends before `behind`, and the index behind all of it."""
+    """Parse the locking clause at `start`, given the end of its strength; return it and the next index."""
     shared = reader.word(behind - 1) == "SHARE"
     position = reader.lexemes[start].start + 1
     index = behind
@@ -228,7 +229,7 @@ def _row_lock(reader: Reader, start: int, behind: int) -> tuple[RowLock, int]:
 
 
 def _names_resource(words: Words) -> bool:
-    """Whether LOCK is followed by `RESOURCE 'name'`, not by a table that happens to be called so."""
+    """Return whether LOCK is followed by `RESOURCE 'name'` and not by a table named `resource`."""
     ahead = words.lexemes[words.index : words.index + 2]
     return bool(ahead) and ahead[0].upper == "RESOURCE" and (len(ahead) == 1 or ahead[1].kind is Kind.STRING)
 
@@ -253,7 +254,7 @@ def _duration(words: Words, name: str) -> int:
 
 
 def _token(words: Words) -> int | None:
-    """The number behind TOKEN, if that comes next."""
+    """Consume an optional TOKEN clause and return its number."""
     if not words.take("TOKEN"):
         return None
     lexeme = words.next
@@ -272,7 +273,7 @@ def _lock_table(words: Words) -> LockTable:
         tables.append(words.qualified_name())
     mode = TableMode.ACCESS_EXCLUSIVE
     if words.take("IN"):
-        # The longest first: SHARE is the beginning of SHARE UPDATE EXCLUSIVE.
+        # Try the longest first, because SHARE is a prefix of SHARE UPDATE EXCLUSIVE.
         for mode in sorted(TableMode, key=len, reverse=True):
             if words.take(*mode.split()):
                 break

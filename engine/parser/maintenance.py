@@ -12,19 +12,19 @@ _OPTIONS = ("ANALYZE", "ANALYSE", "FULL", "VERBOSE")
 
 @dataclass(frozen=True, slots=True)
 class Maintenance:
-    """It holds what a maintenance statement applies to."""
+    """`Maintenance` holds the verb and target of a maintenance statement."""
 
     verb: str
     """FORCE CHECKPOINT and CALL checkpoint() count as CHECKPOINT."""
     table: tuple[str, ...] = ()
     position: int | None = None
-    """That of the table's name."""
+    """This is the position of the table name."""
     database: str | None = None
-    """It is set if a whole database is meant: its lowercase name, or an empty one for the current database."""
+    """If the target is a whole database, this is its lowercase name, or empty for the current database."""
 
 
 def parse_maintenance(text: str) -> Maintenance | None:
-    """Return None for any other statement. Raises ProgrammingError (42601)."""
+    """Parse a maintenance statement, or return None for any other. Raises ProgrammingError (42601)."""
     if (verb := first_word(text)) not in (
         "CHECKPOINT",
         "FORCE",

@@ -1,4 +1,4 @@
-"""Statements about materialized views, in terms of the tables that store them, or of ordinary views.
+"""This module translates materialized view statements into statements on backing tables or ordinary views.
 
     CREATE MATERIALIZED VIEW [IF NOT EXISTS] name [(column, …)] [sharding] [REFRESH EVERY 'interval']
         AS query [WITH [NO] DATA]
@@ -7,7 +7,7 @@
     REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]
     ALTER | DROP | COMMENT ON MATERIALIZED VIEW …
 
-Promises: a position in the text for the table is the same position in the user's.
+The translation preserves the positions of the user's text.
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ _REFRESH = "REFRESH MATERIALIZED VIEW [CONCURRENTLY] name [WITH [NO] DATA]"
 
 @dataclass(frozen=True, slots=True)
 class ViewStatement:
-    """verb: its first word. names: of its views. table_sql, view_sql: the same statement about a table or a view.
+    """A `ViewStatement` is a parsed statement on the materialized views in `names`.
 
-    is_conditional: IF [NOT] EXISTS. query, interval, is_incremental: of CREATE. sort_key: of a new incremental view.
+    `table_sql` and `view_sql` are the equivalent statements on a table and a view. `is_conditional` means IF [NOT]
+    EXISTS. `query`, `interval` and `is_incremental` apply to CREATE, and `sort_key` to a new incremental view.
     """
 
     verb: str
@@ -44,7 +45,7 @@ class ViewStatement:
 
 
 def parse_view_statement(text: str) -> ViewStatement:
-    """Take apart one whose kind is MATERIALIZED. Raises errors.Error."""
+    """Parse a statement of kind MATERIALIZED. Raises errors.Error."""
     words = Words(text, _CREATE)
     verb = words.name().upper()
     words.usage = {"CREATE": _CREATE, "REFRESH": _REFRESH}.get(verb, f"{verb} … MATERIALIZED VIEW name …")
@@ -124,7 +125,7 @@ def _always_current(clause: str, position: int | None) -> NotSupportedError:
 
 
 def _cut_with_data(words: Words) -> bool:
-    """Remove WITH [NO] DATA from the end; False for NO."""
+    """Remove a trailing WITH [NO] DATA, and return False for WITH NO DATA."""
     for ending in (["WITH", "DATA"], ["WITH", "NO", "DATA"]):
         if [lexeme.upper for lexeme in words.lexemes[-len(ending) :]] == ending:
             del words.lexemes[-len(ending) :]
@@ -133,6 +134,6 @@ def _cut_with_data(words: Words) -> bool:
 
 
 def _replaced(text: str, words: Words, first: int, new: str) -> str:
-    """A text of the same length, with another word for the lexemes from `first` to the last one taken."""
+    """Replace the lexemes from `first` to the last one consumed with `new`, padded to the same length."""
     start, end = words.lexemes[first].start, words.lexemes[words.index - 1].end
     return text[:start] + new.ljust(end - start) + text[end:]

@@ -1,4 +1,4 @@
-"""These functions tell which words and names occur in any piece of SQL, outside its strings and comments."""
+"""These functions find the words and names in any piece of SQL, outside its strings and comments."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .references import References, references
 from .text_cache import by_text
 
 _QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
-"""Words that a definition has only where there is a query in it."""
+"""In DDL, these words indicate an embedded query."""
 _WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})
 
 
@@ -67,7 +67,7 @@ def calls_in_definition(sql: str) -> list[tuple[str, str | None]] | None:
 
 
 def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a word of a definition may begin a query."""
+    """Return whether the word at `index` of a DDL statement may begin a query."""
     word = lexemes[index].upper
     if word not in _QUERY_WORDS:
         return False
@@ -89,7 +89,7 @@ def _begins_query(lexemes: list[Lexeme], index: int) -> bool:
 
 
 def _function_around(lexemes: list[Lexeme], index: int) -> str:
-    """The word before the innermost parenthesis around a lexeme."""
+    """Return the word before the innermost parenthesis around a lexeme."""
     depth = 0
     for at in range(index - 1, 0, -1):
         depth += (lexemes[at].text == ")") - (lexemes[at].text == "(")
@@ -99,7 +99,7 @@ def _function_around(lexemes: list[Lexeme], index: int) -> str:
 
 
 def _string_at(lexemes: list[Lexeme], index: int) -> str | None:
-    """The value of the text that stands at `index`, if one does."""
+    """Return the value of the plain string literal at `index`, or None."""
     found = lexemes[index] if index < len(lexemes) else None
     if found is None or found.kind is not Kind.STRING or not found.text.startswith("'"):
         return None

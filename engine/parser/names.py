@@ -1,4 +1,4 @@
-"""Qualified names in a statement, found by its lexemes."""
+"""This module reads and compares qualified names."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ _ASCII = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
 
 def folded(name: str) -> str:
-    """A name as DuckDB compares it: only in ASCII is case the same. `str.lower` takes the Kelvin sign for a K."""
+    """Fold a name as DuckDB does, in ASCII only. `str.lower` would also turn the Kelvin sign into a k."""
     return name.translate(_ASCII)
 
 
 def check_spelling(name: str, others: Iterable[str]) -> None:
-    """Refuse a name that only the case of a letter such as `Ö` tells from another one. Raises NotSupportedError.
+    """Raise NotSupportedError if a name differs from another only in the case of a letter such as `Ö`.
 
-    DuckDB folds the case of A to Z alone, so to it they are two names; here they would be one.
+    DuckDB folds only A to Z and would see two names, whereas duckraft would see one.
     """
     for other in others:
         if other.lower() == name.lower() and folded(other) != folded(name):
@@ -30,7 +30,7 @@ def check_spelling(name: str, others: Iterable[str]) -> None:
 
 
 def name_at(lexemes: Sequence[Lexeme], index: int) -> tuple[tuple[str, ...], int] | None:
-    """The parts of the qualified name that starts at `index`, and the index behind it; None if there is no name."""
+    """Return the parts of the qualified name at `index` and the index after it, or None if there is none."""
     parts: list[str] = []
     while index < len(lexemes) and lexemes[index].kind in (Kind.WORD, Kind.QUOTED):
         parts.append(lexemes[index].identifier)
@@ -48,9 +48,9 @@ def after_condition(lexemes: Sequence[Lexeme], index: int) -> int:
 
 
 def object_name(text: str, kind: str) -> tuple[str, ...]:
-    """The name behind `CREATE … kind [IF NOT EXISTS]` or `DROP … kind [IF EXISTS]`; `("",)` if there is none.
+    """Return the name after `CREATE … kind [IF NOT EXISTS]` or `DROP … kind [IF EXISTS]`, or `("",)`.
 
-    kind: the last word before the name, in upper case.
+    `kind` is the uppercase keyword before the name.
     """
     lexemes = significant(text)
     for index, lexeme in enumerate(lexemes):

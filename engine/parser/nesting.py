@@ -1,12 +1,12 @@
-"""Statements whose text DuckDB's parser would take too long for.
+"""This module rejects statements on which DuckDB's parser would spend too long.
 
-Where a text cannot be parsed, that parser tries again what stands in open parentheses and behind signs, in time that
-grows with the square of how many stand in a row, and the table of a WITH six times, in a WITH in it six times six.
-Meanwhile it holds the lock of the interpreter, and nothing can cancel it, so that a server answers nobody. That a text
-cannot be parsed is known only afterwards. So there are limits for every statement, which leave a tenth of a second; and
-a WITH in a WITH is parsed by itself before what is around it, as a table that can be parsed is not tried again.
-Leaves to others: what can be parsed and then takes too long (`expression_limits.py`, `expansion_limits.py`); every
-other depth (DuckDB has a limit for expressions, Python one for what sqlglot reads).
+On invalid SQL the parser backtracks. Its time is quadratic in nested parentheses and consecutive signs, and grows
+sixfold with each level of nested CTEs. Meanwhile it holds the GIL and cannot be canceled, so a server stops responding.
+Validity is known only afterwards, so the limits apply to every statement, and bound the time to a tenth of a second.
+Nested CTEs are parsed separately, innermost first, because the parser does not backtrack over a valid CTE.
+
+`expression_limits.py` and `expansion_limits.py` cover valid SQL that is slow after parsing. Other depths are bounded by
+DuckDB's expression limit and, for sqlglot, by Python's recursion limit.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from .lexer import Kind, Lexeme, significant
 from .text_cache import by_text
 
 MAX_PARENTHESES = 500
-"""Open at a time."""
+"""This many parentheses may be open at once."""
 MAX_SIGNS = 100
-"""Of + and - in a row."""
+"""This many + and - signs may be consecutive."""
 MAX_TABLES = 50
-"""Of WITHs in one another."""
+"""CTEs may nest this deep."""
 
 _WITH = re.compile("with", re.IGNORECASE)
 _SIGNS = frozenset("+-")
@@ -33,14 +33,13 @@ _BEFORE_TABLES = frozenset({"AS", "MATERIALIZED"})
 _FIRST_OF_TABLES = frozenset(
     {"SELECT", "WITH", "FROM", "VALUES", "TABLE", "INSERT", "UPDATE", "DELETE", "MERGE", "("}
 )
-"""First words of what WITH takes as a table; WINDOW has AS and parentheses, too."""
+"""These lexemes start a CTE body, which distinguishes it from `WINDOW … AS (…)`."""
 
 
 def check(text: str, parse: Callable[[str], object]) -> None:
-    """Refuse a statement that would take too long to parse, bind or optimise.
+    """Reject a statement that would take too long to parse, bind or optimize.
 
-    parse: raises errors.Error for a text that is no statement. Raises that, and ProgrammingError 54001 for a statement
-    that nests too deep.
+    Raises ProgrammingError (54001) if it nests too deeply, or the errors.Error with which `parse` rejects invalid SQL.
     """
     may_nest = _check_lexemes(text)
     if may_nest:
@@ -55,7 +54,7 @@ def check(text: str, parse: Callable[[str], object]) -> None:
 
 @by_text
 def _check_lexemes(text: str) -> bool:
-    """Refuse what its lexemes show to be too much. Returns whether it may have a WITH in another."""
+    """Enforce the lexical limits, and return whether the text may have nested CTEs."""
     if text.count("(") > MAX_PARENTHESES or text.count("+") + text.count("-") > MAX_SIGNS:
         _check_depth(significant(text))
     expression_limits.check(text)
@@ -75,7 +74,10 @@ def _check_depth(lexemes: list[Lexeme]) -> None:
 
 @dataclass(slots=True)
 class _Parentheses:
-    """Open ones. begin: the offset behind them. is_table: WITH has them. has_with: there is one in them."""
+    """This tracks an open parenthesis whose contents start at offset `begin`.
+
+    `is_table` means that it encloses a CTE body, and `has_with` that it contains a WITH.
+    """
 
     begin: int
     is_table: bool
@@ -83,7 +85,7 @@ class _Parentheses:
 
 
 def _tables_with_tables(text: str) -> Iterator[tuple[int, int]]:
-    """Where the tables of WITHs begin and end that have a WITH in them, those within others first."""
+    """Yield the spans of the CTE bodies that contain a WITH, innermost first."""
     lexemes = significant(text)
     outermost = _Parentheses(0, is_table=False)
     opened = [outermost]

@@ -1,4 +1,4 @@
-"""The clause ON COMMIT of a CREATE TEMPORARY TABLE, of which DuckDB does not know all forms."""
+"""This module parses the ON COMMIT clause of CREATE TEMPORARY TABLE, which DuckDB only partly supports."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _ACTIONS = (DROP, DELETE_ROWS, ("PRESERVE", "ROWS"))
 
 
 def cut_on_commit(sql: str) -> tuple[str, tuple[str, ...]]:
-    """The text with blanks in the place of the clause, and the words of its action; none where there is no clause."""
+    """Return the text with ON COMMIT blanked out, and the words of its action (empty without the clause)."""
     lexemes = significant(sql) if "commit" in sql.lower() else []
     words = tuple(lexeme.upper for lexeme in lexemes)
     for index in outermost(lexemes if {"TEMP", "TEMPORARY"} & set(words[:5]) else []):

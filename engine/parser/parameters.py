@@ -1,6 +1,6 @@
-"""The parameters of a statement: which of them a piece of it uses, and where it was before they were numbered.
+"""This module selects and checks a statement's parameters, and maps positions back across their numbering.
 
-Leaves to others: numbering them (`fingerprint.py`), binding their values (DuckDB).
+`fingerprint.py` numbers the parameters, and DuckDB binds their values.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from .lexer import Kind, scan
 
 
 def parameters_in(piece: str, parameters: Parameters) -> Parameters:
-    """Those of a statement's parameters that a piece of its numbered text uses; DuckDB takes no more than these."""
+    """Return only the parameters that a piece of numbered SQL uses, because DuckDB rejects extra ones."""
     if parameters is None:
         return None
     used = parameter_names(piece)
@@ -35,7 +35,7 @@ def check_parameters(text: str, parameters: Parameters) -> None:
 
 
 def position_before_numbering(text: str, position: int) -> int:
-    """The position in `text` of what is at `position` after its `?` became `$1`, `$2`, … Both count from 1."""
+    """Map a 1-based position in the numbered text (`$1`, `$2`, …) back to the original `text` with `?`."""
     count = shift = 0
     for lexeme in scan(text):
         if lexeme.kind is Kind.PARAMETER and lexeme.text == "?":
@@ -48,7 +48,7 @@ def position_before_numbering(text: str, position: int) -> int:
 
 def parameter_names(text: str) -> set[str]:
     """Return the names or numbers of the parameters in a text."""
-    if "$" not in text and "?" not in text:  # Texts that are planned are long, and mostly without any.
+    if "$" not in text and "?" not in text:  # Planned SQL is long and usually has no parameters.
         return set()
     return {lexeme.text[1:] for lexeme in scan(text) if lexeme.kind is Kind.PARAMETER}
 

@@ -1,14 +1,14 @@
-"""The statements by which Python programs, and nodes, ask for partitions and sinks.
+"""This module parses the statements with which Python programs and nodes use partitions and sinks.
 
-    PARTITIONS OF 'query'                       with the parameters of the query; a row for each partition
-    PARTITIONS READ 'ticket'                    its rows, as Arrow, in any session of the same user
+    PARTITIONS OF 'query'                       takes the query's parameters; returns a row per partition
+    PARTITIONS READ 'ticket'                    returns a partition as Arrow, in any session of the same user
     PARTITIONS FOR 'table', 'on conflict'       opens a sink
-    PARTITIONS WRITE 'name'                     with rows handed in, in any session of the same user; a receipt
+    PARTITIONS WRITE 'name'                     takes uploaded rows, in any session of that user; returns a receipt
     PARTITIONS COMMIT 'name', 'receipt', …      inserts these rows, and closes the sink
     PARTITIONS CLOSE 'name'
-    PARTITIONS KEEP 'name', 'query' [, catalog version, shard, …]       from one node to another
+    PARTITIONS KEEP 'name', 'query' [, catalog version, shard, …]       is sent between nodes
 
-Leaves to others: what they do (`cluster/partitions`).
+`cluster/partitions` executes them.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .lexer import Kind, Lexeme, significant
 
 
 class Verb(StrEnum):
-    """The second word."""
+    """The verb is the word after PARTITIONS."""
 
     OF = "OF"
     READ = "READ"
@@ -36,13 +36,13 @@ _DIGITS_MAX = 18
 
 
 def statement_of(verb: Verb, *arguments: str | int) -> str:
-    """The text of one."""
+    """Build a PARTITIONS statement."""
     listed = (quote_string(one) if isinstance(one, str) else str(one) for one in arguments)
     return f"PARTITIONS {verb} {', '.join(listed)}"
 
 
 def parse_partitions(sql: str) -> tuple[Verb, list[str | int]]:
-    """What `statement_of` was called on. Raises ProgrammingError (42601)."""
+    """Return the verb and arguments of a PARTITIONS statement. Raises ProgrammingError (42601)."""
     lexemes = [lexeme for lexeme in significant(sql) if lexeme.text != ";"]
     if len(lexemes) < 3 or lexemes[1].upper not in Verb.__members__:
         raise malformed()
@@ -61,7 +61,7 @@ def _argument(lexeme: Lexeme) -> str | int:
 
 
 def malformed() -> ProgrammingError:
-    """That a statement which begins with PARTITIONS is none of these."""
+    """Return the syntax error for an invalid PARTITIONS statement."""
     return ProgrammingError(
         "syntax error after PARTITIONS",
         sqlstate="42601",

@@ -1,6 +1,6 @@
-"""PIVOT without a list of values, which DuckDB runs as several statements and so cannot export as one plan.
+"""This module rewrites PIVOT without a value list, which DuckDB runs as several statements and cannot export.
 
-Promises: `with_values` gives the same result in one statement, with the values that DuckDB would have looked up.
+`with_values` produces one equivalent statement that lists the values DuckDB would have looked up.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _NO_VALUE = "no value to pivot on"
 
 
 def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
-    """A query in which every PIVOT lists its values. ask: runs a query of one text column."""
+    """Add explicit value lists to every PIVOT. `ask` runs a query that returns one text column."""
     if "PIVOT" not in sql.upper():
         return sql
     lexemes = significant(sql)
@@ -32,7 +32,7 @@ def with_values(sql: str, ask: Callable[[str], Sequence[str]]) -> str:
 
 
 def most_columns(sql: str) -> int:
-    """An upper bound of the combinations of values that the PIVOTs of a query list; 1 without any."""
+    """Return an upper bound on the value combinations that a query's PIVOTs list, or 1 without any."""
     lexemes = significant(sql) if "PIVOT" in sql.upper() else []
     if not any(lexeme.upper in _PIVOTS for lexeme in lexemes):
         return 1
@@ -43,7 +43,7 @@ def most_columns(sql: str) -> int:
 
 
 def _level(lexemes: list[Lexeme], start: int) -> Iterator[int]:
-    """The indexes from one on that are in no further parentheses, up to the end of those around it."""
+    """Yield the indexes from `start` to the enclosing parenthesis, skipping the contents of nested ones."""
     at: int | None = start
     while at is not None and at < len(lexemes) and lexemes[at].text not in (")", ";"):
         yield at
@@ -52,13 +52,13 @@ def _level(lexemes: list[Lexeme], start: int) -> Iterator[int]:
 
 
 def _outermost(lexemes: list[Lexeme], level: list[int]) -> list[int]:
-    """Those of these indexes that are in no list, struct or CASE."""
+    """Return the indexes in `level` that are outside any list, struct or CASE."""
     depths = accumulate(_NESTING.get(lexemes[at].text.upper(), 0) for at in level)
     return [at for at, depth in zip(level, depths, strict=True) if not depth]
 
 
 def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Sequence[str]]) -> str | None:
-    """The query with values for the first column of this PIVOT that has none; None if all have."""
+    """Add a value list to the first column of a PIVOT that lacks one, or return None if all have one."""
 
     def text(start: int, end: int) -> str:
         return sql[lexemes[start].start : lexemes[end - 1].end]
@@ -67,7 +67,7 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
     if (pivot and lexemes[pivot - 1].text.upper() not in _BEFORE_QUERY) or not any(
         lexemes[at].upper == "ON" for at in level
     ):
-        return None  # It is the PIVOT of standard SQL, which always has its values.
+        return None  # This is standard SQL's PIVOT, which always lists its values.
     behind = (matching_parenthesis(lexemes, level[-1]) if lexemes[level[-1]].text == "(" else None) or level[
         -1
     ]
@@ -105,7 +105,7 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
 
 
 def _with_ctes(sql: str, lexemes: list[Lexeme], place: int, query: str) -> str:
-    """A query under the CTEs that are defined at an index of a statement."""
+    """Wrap a query in the CTEs that are in scope at lexeme index `place`."""
     for start in reversed([at for at in range(place) if lexemes[at].upper == "WITH"]):
         level = list(_level(lexemes, start))
         ends = [(at, matching_parenthesis(lexemes, at) or at) for at in level if lexemes[at].text == "("]

@@ -35,7 +35,7 @@ _SWITCHES = {
 
 @dataclass(frozen=True, slots=True)
 class PolicyStatement:
-    """It is a CREATE, ALTER or DROP POLICY."""
+    """This is a parsed CREATE, ALTER or DROP POLICY."""
 
     verb: str
     name: str
@@ -51,7 +51,7 @@ class PolicyStatement:
 
 @dataclass(frozen=True, slots=True)
 class SecuritySwitch:
-    """It is an ALTER of a table or view that sets these fields of its `RowSecurity`."""
+    """This is an ALTER of a table or view that sets `fields` of its `RowSecurity`."""
 
     kind: str
     table: tuple[str, ...]

@@ -12,19 +12,19 @@ from .words import Words
 
 @dataclass(frozen=True, slots=True)
 class PreparedCommand:
-    """It holds the parts of one of these statements."""
+    """This is a parsed PREPARE, EXECUTE or DEALLOCATE."""
 
     name: str
-    """As it is written, without quotes. It is empty for DEALLOCATE ALL."""
+    """The name is as written, without quotes. It is empty for DEALLOCATE ALL."""
     body: str = ""
-    """The statement that is prepared, or the arguments of EXECUTE with their parentheses."""
+    """The body is the statement to prepare, or the parenthesized arguments of EXECUTE."""
     body_start: int = 0
     arguments: Sequence[Lexeme] = ()
-    """The lexemes of the body of an EXECUTE."""
+    """These are the lexemes of an EXECUTE's body."""
 
     @property
     def key(self) -> str:
-        """The name under which the session keeps the statement."""
+        """Return the name under which the session stores the statement."""
         return self.name.lower()
 
 

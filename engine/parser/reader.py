@@ -1,6 +1,6 @@
-"""A statement's lexemes with their depth in brackets: what the takers-apart of statements find their way with.
+"""This module gives statement parsers random access to lexemes and their nesting depths.
 
-Promises: a piece is the user's own text with its place in the statement.
+Extracted pieces are the user's exact text, with their offsets.
 """
 
 from __future__ import annotations
@@ -12,14 +12,14 @@ from .lexer import Kind, Lexeme, significant
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A part of a statement: its text, and its 0-based offset there; None for words that the user did not write."""
+    """A `Piece` is part of a statement with its 0-based offset, which is None for generated text."""
 
     text: str
     offset: int | None
 
 
 class Reader:
-    """The lexemes of a text, and how deep in brackets and CASEs each stands."""
+    """A `Reader` holds a text's lexemes and the depth of each in brackets and CASE expressions."""
 
     def __init__(self, text: str) -> None:
         self.text = text
@@ -36,17 +36,17 @@ class Reader:
             depth += max(step, 0)
 
     def word(self, index: int) -> str:
-        """The bare word at `index` in upper case, or an empty string."""
+        """Return the bare word at `index` in uppercase, or an empty string."""
         return self.lexemes[index].upper if 0 <= index < self.end else ""
 
     def symbol(self, index: int) -> str:
-        """The symbol at `index`, or an empty string."""
+        """Return the symbol at `index`, or an empty string."""
         if index >= self.end or self.lexemes[index].kind is not Kind.SYMBOL:
             return ""
         return self.lexemes[index].text
 
     def find(self, start: int, *words: str, end: int | None = None) -> int | None:
-        """The first of these words outside every bracket and CASE. The FROM of `IS DISTINCT FROM` does not count."""
+        """Return the index of the first top-level keyword in `words`, or None. `DISTINCT FROM` is ignored."""
         for index in range(start, self.end if end is None else end):
             if self.depths[index] == 0 and self.word(index) in words:
                 if self.word(index) == "FROM" and self.word(index - 1) == "DISTINCT":
@@ -55,14 +55,14 @@ class Reader:
         return None
 
     def piece(self, start: int, end: int) -> Piece | None:
-        """The text of the lexemes from `start` to before `end`; None if there are none."""
+        """Return the text of the lexemes from `start` up to `end`, or None if the range is empty."""
         if start >= end:
             return None
         first, last = self.lexemes[start], self.lexemes[end - 1]
         return Piece(self.text[first.start : last.end], first.start)
 
     def listed(self, start: int, end: int) -> list[tuple[int, int]]:
-        """The spans between the commas from `start` to before `end`, at the depth of the first lexeme."""
+        """Split an index range into spans at the commas that are as deep as its first lexeme."""
         spans = []
         depth = self.depths[start] if start < end else 0
         for index in range(start, end):
@@ -72,12 +72,12 @@ class Reader:
         return [*spans, (start, end)] if start < end else spans
 
     def closing(self, opening: int) -> int | None:
-        """The index of the bracket that closes the one at `opening`, or None."""
+        """Return the index of the bracket that closes the one at `opening`, or None."""
         depth = self.depths[opening]
         return next((at for at in range(opening + 1, self.end) if self.depths[at] == depth), None)
 
     def names(self, start: int, end: int) -> tuple[str, ...] | None:
-        """The names of a list such as `a, "b"`; None if there is anything else."""
+        """Return the names in a list such as `a, "b"`, or None if it contains anything else."""
         spans = self.listed(start, end)
         if any(last - first != 1 for first, last in spans):
             return None
@@ -97,7 +97,7 @@ class Reader:
         return found
 
     def value(self, start: int, end: int) -> Piece | None:
-        """The expression of a list; None for DEFAULT."""
+        """Return a list item's expression, or None for DEFAULT."""
         return None if end - start == 1 and self.word(start) == "DEFAULT" else self.piece(start, end)
 
 
@@ -110,7 +110,7 @@ def _step(lexeme: Lexeme) -> int:
 def assignments(
     reader: Reader, start: int, end: int
 ) -> tuple[tuple[str, ...], tuple[Piece | None, ...]] | None:
-    """The columns and the values of `a = 1, (b, c) = (2, DEFAULT)`; None if it is no such list."""
+    """Return the columns and values of a list such as `a = 1, (b, c) = (2, DEFAULT)`, or None if malformed."""
     columns: list[str] = []
     values: list[Piece | None] = []
     for span in reader.listed(start, end):
@@ -123,7 +123,7 @@ def assignments(
 
 
 def _assignment(reader: Reader, first: int, end: int) -> tuple[tuple[str, ...], list[Piece | None]] | None:
-    """The columns and the values of one assignment: several columns are given a row of values."""
+    """Return the columns and values of one assignment, which may assign a row to several columns."""
     closing = reader.closing(first) if reader.symbol(first) == "(" else None
     names = reader.names(first, first + 1) if closing is None else reader.names(first + 1, closing)
     equals = first + 1 if closing is None else closing + 1

@@ -1,9 +1,10 @@
-"""Where a statement names relations, functions, types, sequences and indexes, found by its lexemes.
+"""This module finds a statement's references to relations, functions, types, sequences and indexes.
 
-DuckDB's parser gives out trees of queries only; this reads every statement. Promises: it never fails. Common table
-expressions are left out where they are seen. It may take a word for a name that is none, such as `NULL` for a type:
-nothing is called so.
-Leaves to others: the first words of a definition, and what the names mean (`dispatch/name_resolution`).
+It works on lexemes, because DuckDB exposes parse trees only for queries, and it never fails. References to CTEs in
+scope are omitted. It may mistake a keyword for a name, such as `NULL` for a type, which is harmless because no object
+has that name.
+
+`dispatch/name_resolution` handles the leading words of DDL and resolves the names.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from .names import folded, name_at
 
 
 class Sort(Enum):
-    """What a name stands for. Things of different sorts may have one name."""
+    """This is the kind of object that a name refers to. Objects of different kinds may share a name."""
 
     RELATION = "relation"
     FUNCTION = "function"
@@ -29,12 +30,13 @@ class Sort(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """A name, and its span in the text.
+    """A `Reference` is a name with its span in the text.
 
-    in_string: it is written as a string, and must stay one. is_parent: a foreign key refers to it. receiver: of a
-    function that is called as in `x.f(…)`, where `x` begins, the dot, and the end of the opening parenthesis.
-    behind: the name of a column that follows it in the span. is_source: a function that stands in a FROM, or a type
-    whose values are those of a PIVOT.
+    - `in_string` means that it is written as a string literal and must remain one.
+    - `is_parent` marks the table that a foreign key references.
+    - `receiver` has, for a call like `x.f(…)`, the offsets of `x`, the dot, and the end of the opening parenthesis.
+    - `behind` is a column name that follows it within the span.
+    - `is_source` marks a function in FROM, or a type that supplies a PIVOT's values.
     """
 
     sort: Sort
@@ -50,9 +52,10 @@ class Reference:
 
 @dataclass(slots=True)
 class References:
-    """items: the spans of the columns of each SELECT and RETURNING.
+    """`References` holds everything found in one statement.
 
-    queries: the strings that `query()` runs. computes_names: whether it reads a relation whose name is not a literal.
+    `items` are the spans of SELECT and RETURNING list items, and `queries` the strings that `query()` runs.
+    `computes_names` is true if the statement reads a relation whose name is not a literal.
     """
 
     names: list[Reference] = field(default_factory=list)
@@ -73,11 +76,13 @@ class _Clause(Enum):
 
 @dataclass(slots=True)
 class _Level:
-    """What is open between two brackets, or outside of all.
+    """A `_Level` is the scanner's state inside one pair of brackets, or at the top level.
 
-    call: the word before the bracket. verb: of the statement in it. wants: what the next name is. expressions: the
-    folded names of the common table expressions that are seen. defined: the one whose query is being read. element: the
-    index behind the last comma, or at which the clause begins. operand: that of the first lexeme of `a.b[1].c()`.
+    - `call` is the word before the bracket, and `verb` the verb of the statement inside.
+    - `wants` is the expected role of the next name.
+    - `expressions` has the folded names of the CTEs in scope, and `defined` the CTE being read.
+    - `element` is the index after the last comma, or of the clause's start.
+    - `operand` is the index at which a chain such as `a.b[1].c()` starts.
     """
 
     call: str = ""
@@ -88,7 +93,7 @@ class _Level:
     defined: str = ""
     is_recursive: bool = False
     recurring: str = ""
-    """The recursive one that is seen from the next UNION on."""
+    """This recursive CTE comes into scope at the next UNION."""
     element: int = 0
     operand: int = 0
 
@@ -114,7 +119,7 @@ _NO_NAMES = frozenset({"LATERAL", "ONLY", "ANALYZE", "ANALYSE", "FULL", "VERBOSE
 _NO_CALLS = frozenset(
     {"AND", "OR", "NOT", "IN", "CASE", "WHEN", "THEN", "ELSE", "BY", "ON", "LIKE", "BETWEEN"}
 )
-"""Words before a parenthesis that is an operand by itself."""
+"""A parenthesis after these words starts an operand, not an argument list."""
 _NAMES = (Kind.WORD, Kind.QUOTED)
 _IN_STRINGS = {
     **dict.fromkeys(("NEXTVAL", "CURRVAL", "SETVAL"), Sort.SEQUENCE),
@@ -123,19 +128,19 @@ _IN_STRINGS = {
         Sort.RELATION,
     ),
 }
-"""Functions whose first argument is a name."""
+"""These functions take an object name as their first argument."""
 _READ_BY_NAME = frozenset(
     {"QUERY", "QUERY_TABLE", "HISTOGRAM", "HISTOGRAM_VALUES", "JSON_EXECUTE_SERIALIZED_SQL"}
 )
 
 
 def references(lexemes: list[Lexeme], start: int = 0, *, has_columns: bool = False) -> References:
-    """Those of a statement, from the lexeme at `start` on. has_columns: there stands a list of names with types."""
+    """Find the references from lexeme `start` on. `has_columns` means that column definitions begin there."""
     return _Reader(lexemes, start if has_columns else -1).read(start)
 
 
 def reference_at(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[Reference, int] | None:
-    """The name that begins at `index`, and the index behind it. DuckDB takes a string for the name of a relation."""
+    """Return the name at `index` and the next index, or None. DuckDB accepts a string as a relation name."""
     found = name_at(lexemes, index)
     if found is not None:
         return Reference(sort, found[0], lexemes[index].start, lexemes[found[1] - 1].end), found[1]
@@ -144,7 +149,7 @@ def reference_at(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[Referen
 
 
 def in_string(lexeme: Lexeme, sort: Sort) -> list[Reference]:
-    """The name that a string is, if it is one."""
+    """Return the reference that a string literal names, as a possibly empty list."""
     inside = significant(lexeme.string or "")
     found = name_at(inside, 0)
     if not inside:
@@ -154,7 +159,7 @@ def in_string(lexeme: Lexeme, sort: Sort) -> list[Reference]:
 
 
 class _Reader:
-    """Reads one statement. columns_at: the index of the parenthesis that opens a list of names with types."""
+    """This scans one statement. `columns_at` is the index of the parenthesis that opens column definitions."""
 
     def __init__(self, lexemes: list[Lexeme], columns_at: int) -> None:
         self._lexemes = lexemes
@@ -169,14 +174,14 @@ class _Reader:
         return self._found
 
     def _word(self, index: int) -> str:
-        """A bare word in capitals, or a symbol; nothing outside of the statement."""
+        """Return the uppercase word or symbol at `index`, `?` for other lexemes, or nothing if out of range."""
         if not 0 <= index < len(self._lexemes):
             return ""
         lexeme = self._lexemes[index]
         return lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper or "?"
 
     def _step(self, level: _Level, index: int) -> int:
-        """Take in what begins at `index`: the index behind it."""
+        """Consume the construct at `index`, and return the next index."""
         word, before = self._word(index), self._word(index - 1)
         is_subscript = word == "[" and (before in _CLOSE or self._lexemes[index - 1].kind is not Kind.SYMBOL)
         if not (before == "." or word == "." or is_subscript or word == "("):
@@ -231,13 +236,13 @@ class _Reader:
             level.wants = _TARGET
 
     def _begin(self, level: _Level, clause: _Clause, index: int, wants: str = "") -> None:
-        """A clause, or the next element of one, begins behind `index`."""
+        """Start a clause, or its next element, after `index`."""
         if level.clause is _Clause.SELECT and level.element < index:
             self._found.items.append((self._lexemes[level.element].start, self._lexemes[index - 1].end))
         level.clause, level.element, level.wants = clause, index + 1, wants
 
     def _keyword(self, level: _Level, index: int) -> bool:
-        """Take in a word that tells what follows: whether it is one."""
+        """Consume the word at `index` if it is a structural keyword, and return whether it was."""
         word, before, behind = self._word(index), self._word(index - 1), self._word(index + 1)
         in_from = level.clause in (_Clause.FROM, _Clause.ON)
         if word == "UNION" and level.recurring:
@@ -252,7 +257,7 @@ class _Reader:
         elif word == "FROM" and self._has_relations(level, index):
             self._begin(level, _Clause.FROM, index, _SOURCE)
         elif word == "JOIN" or (word == "USING" and level.verb in ("DELETE", "MERGE")):
-            level.verb = level.verb.lower()  # Another USING is that of a join.
+            level.verb = level.verb.lower()  # Any later USING belongs to a join.
             self._begin(level, _Clause.FROM, index, _SOURCE)
         elif word == "ON" and in_from:
             level.clause = _Clause.ON
@@ -263,7 +268,7 @@ class _Reader:
             level.wants = _PARENT
         elif word == "TABLE" and before in ("OLD", "NEW") and behind:
             alias = self._lexemes[min(index + 1 + (behind == "AS"), len(self._lexemes) - 1)]
-            level.expressions |= {folded(alias.identifier)}  # The rows for which a trigger runs.
+            level.expressions |= {folded(alias.identifier)}  # This names a trigger's transition table.
         elif word in ("TABLE", "INTO") or (word, before) == ("WITH", "COLOCATE"):
             level.clause, level.wants = _Clause.OTHER, _TARGET
         elif (
@@ -277,7 +282,7 @@ class _Reader:
         return True
 
     def _verb(self, level: _Level, index: int) -> bool:
-        """Take in the first word of a statement, which may stand inside of another: whether it is one."""
+        """Consume the word at `index` if it starts a possibly nested statement, and return whether it does."""
         word, before = self._word(index), self._word(index - 1)
         is_free = level.clause in (_Clause.OTHER, _Clause.WITH) and index != level.element
         if not (level.wants or is_free or before in ("", "(")):
@@ -298,23 +303,23 @@ class _Reader:
         return True
 
     def _has_relations(self, level: _Level, index: int) -> bool:
-        """Whether relations follow this FROM."""
+        """Return whether relations follow the FROM at `index`."""
         if self._word(index - 1) == "DISTINCT" and self._word(index - 2) in ("IS", "NOT"):
             return False
         return level.verb != "COPY" and (level.call not in _WITH_FROM or bool(level.verb))
 
     def _begins_expressions(self, index: int) -> bool:
-        """Whether common table expressions follow this WITH."""
+        """Return whether CTEs follow the WITH at `index`."""
         first, second = self._word(index + 1), self._word(index + 2)
         is_other = first == "ORDINALITY" or self._word(index - 1) == "COLOCATE"
         return first == "RECURSIVE" or (second in ("AS", "(", "USING") and not is_other)
 
     def _relation(self, level: _Level, index: int) -> int:
-        """Take in what stands where a relation is due."""
+        """Consume the lexemes where a relation is expected, and return the next index."""
         if self._word(index) in _NO_NAMES:
             return index + 1
         if self._word(index + 1) == ":":
-            return index + 2  # An alias in front.
+            return index + 2  # Skip a prefix alias.
         wants, level.wants = level.wants, ""
         found = reference_at(self._lexemes, index, Sort.RELATION)
         if found is None:
@@ -329,7 +334,7 @@ class _Reader:
         return behind
 
     def _name(self, level: _Level, index: int) -> int:
-        """Take in a name that is none of a relation."""
+        """Consume a name that is not a relation, and return the next index."""
         lexemes = self._lexemes
         found = reference_at(lexemes, index, Sort.FUNCTION)
         if found is None:
@@ -348,12 +353,13 @@ class _Reader:
                 receiver = (lexemes[level.operand].start, lexemes[behind - 2].start, lexemes[behind].end)
                 reference = replace(reference, receiver=receiver)
             if self._word(index - 1) == ".":
-                reference = replace(reference, name=("", *reference.name))  # No schema is called so.
+                # The empty qualifier matches no schema.
+                reference = replace(reference, name=("", *reference.name))
             self._call(reference, behind)
         return behind
 
     def _is_type(self, level: _Level, index: int) -> bool:
-        """Whether a type is due at `index`."""
+        """Return whether a type is expected at `index`."""
         before = self._word(index - 1)
         return (
             before == "::"
@@ -365,7 +371,7 @@ class _Reader:
         )
 
     def _is_altered_type(self, index: int) -> bool:
-        """Whether `index` is behind `ADD [COLUMN] name` or `TYPE` of an ALTER, or behind the AS of a CREATE TYPE."""
+        """Return whether `index` follows ALTER's `ADD [COLUMN] name` or `TYPE`, or CREATE TYPE's AS."""
         if len(self._levels) > 1 or self._word(0) not in ("ALTER", "CREATE"):
             return False
         if self._word(0) == "CREATE":
@@ -377,7 +383,7 @@ class _Reader:
         )
 
     def _call(self, reference: Reference, opening: int) -> None:
-        """Take in a call, and the names that it has as strings. opening: the index of its parenthesis."""
+        """Record a call and the names in its string arguments. `opening` is the index of its parenthesis."""
         function = reference.name[-1].upper()
         index = opening + 1
         is_list = function == "QUERY_TABLE" and self._word(index) == "["

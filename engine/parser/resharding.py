@@ -1,7 +1,7 @@
-"""Statements that give rows another place, and those about the tasks that do it, taken apart.
+"""This module parses resharding statements and those that control resharding tasks.
 
-Promises: what a statement has else is a ProgrammingError (42601) at its place. Values stay texts of expressions.
-Leaves to others: telling them from other statements (`classify.py`), what they mean (`cluster/resharding`).
+Syntax errors raise ProgrammingError (42601) with a position. Values stay as SQL text. `classify.py` recognizes the
+statements, and `cluster/resharding` executes them.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Values = tuple[str, ...]
 
 
 class Verb(StrEnum):
-    """What a statement does. STEP is what the task asks of a database, and no statement for users."""
+    """These are the resharding operations. STEP is internal: a task sends it to a database."""
 
     ALTER = "ALTER TABLE"
     ADD_BOUND = "ADD BOUND"
@@ -45,11 +45,13 @@ OF_ALTER = (Verb.ALTER, Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND, Verb.M
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """A statement; each verb has some of the fields.
+    """A `Request` is a parsed resharding statement. Each verb uses some of the fields.
 
-    numbers: of shards, or that of the task. values: a bound, or those of a directory. to_values: where a bound goes.
-    clause: of ALTER TABLE; behind TO, the group or the node. reversible_ms: None if it is not said. end: where its last
-    word ends. is_new: by AS NEW the table is to be what CREATE TABLE … AS would make of its rows with these clauses.
+    - `numbers` are shard numbers or the task number.
+    - `values` is a range bound or directory values, and `to_values` is a bound's new value.
+    - `clause` has ALTER TABLE's sharding clauses, or the group or node after TO.
+    - `reversible_ms` is None if unspecified, and `end` is the offset after the last word.
+    - `is_new` (AS NEW) requests the layout that CREATE TABLE … AS would give the rows with these clauses.
     """
 
     verb: Verb
@@ -68,23 +70,23 @@ class Request:
 
     @property
     def waits(self) -> bool:
-        """Whether it ends when its tasks have done what it asks for, and not when they are told."""
+        """Return whether the statement waits for its tasks to carry out the request."""
         return not (self.is_check or self.is_nowait or self.verb is Verb.STEP)
 
     @property
     def expressions(self) -> list[str]:
-        """All that is to be worked out."""
+        """Return all expressions that must be evaluated."""
         listed = (*self.clause.bounds, *(entry.values for entry in self.clause.entries))
         return [value for values in (self.values, self.to_values, *listed) for value in values]
 
 
 def parse_resharding(text: str) -> Request:
-    """Take apart a statement whose `object_kind` is TASK. Raises ProgrammingError."""
+    """Parse a statement whose `object_kind` is TASK. Raises ProgrammingError."""
     return _Parser(text).request()
 
 
 class _Parser(ClauseParser):
-    """fields: of the request, as far as it is read."""
+    """This parser collects the fields of a `Request` in `fields`."""
 
     def __init__(self, text: str) -> None:
         super().__init__(text)

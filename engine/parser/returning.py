@@ -1,4 +1,4 @@
-"""This module finds the RETURNING clause of any write, also of a form that only DuckDB can take apart."""
+"""This module finds the RETURNING clause of any write, including forms that only DuckDB can parse."""
 
 from __future__ import annotations
 
@@ -42,5 +42,5 @@ def returned_query(sql: str) -> str | None:
     _, start, end = target
     after = [one for one in leading(sql[end:], 2) if one.upper != "AS"]
     if after and after[0].kind in (Kind.WORD, Kind.QUOTED) and after[0].upper not in _AFTER_TARGET:
-        end += after[0].end  # It is an alias.
+        end += after[0].end  # Include the alias.
     return f"SELECT {listed} FROM {sql[start:end]}"

@@ -1,7 +1,6 @@
-"""A search path: the schemas in which a name without one is looked for, and what a session tells of them.
+"""This module represents a search path, the list of schemas in which unqualified names are looked up.
 
-Leaves to others: whether the schemas are there (`executor/settings/paths.py`), what names mean by it
-(`dispatch/name_resolution`).
+`executor/settings/paths.py` checks that the schemas exist, and `dispatch/name_resolution` resolves names.
 """
 
 from __future__ import annotations
@@ -18,8 +17,7 @@ _PART = regex(r'\s*(?:"((?:[^"]|"")+)"|([^".,]*[^".,\s]))\s*([.,]|$)')
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A schema of a database, as their names were written. database: empty for the one that has the sharded tables,
-    where it was not named."""
+    """This is one search path entry, as written. An empty `database` means the one with the sharded tables."""
 
     database: str
     schema: str
@@ -31,9 +29,9 @@ class Place:
 
 @dataclass(frozen=True, slots=True)
 class SearchPath:
-    """places: in the order in which they are searched; things are made in the first one that is there.
+    """A `SearchPath` lists `places` in search order. New objects are created in the first that exists.
 
-    ends_in_main: whether `main` of the current database is searched behind them, as in DuckDB; PostgreSQL does not.
+    `ends_in_main` also searches the current database's `main` last, as DuckDB does and PostgreSQL does not.
     """
 
     places: tuple[Place, ...] = ()
@@ -41,12 +39,12 @@ class SearchPath:
 
     @property
     def current(self) -> Place:
-        """Its first place."""
+        """Return the first entry, or `main` if the path is empty."""
         return self.places[0] if self.places else Place("", MAIN)
 
     @property
     def searched(self) -> tuple[Place, ...]:
-        """All places that are searched."""
+        """Return all searched schemas, including an implicit `main`."""
         return (*self.places, Place(self.current.database, MAIN)) if self.ends_in_main else self.places
 
     def __str__(self) -> str:
@@ -54,7 +52,7 @@ class SearchPath:
 
 
 def names_in_path(text: str) -> list[tuple[str, ...]]:
-    """The qualified names that commas separate in a setting's value. Raises ProgrammingError (42601)."""
+    """Parse a setting's comma-separated list of qualified names. Raises ProgrammingError (42601)."""
     names: list[tuple[str, ...]] = []
     parts: list[str] = []
     position = 0

@@ -1,8 +1,9 @@
-"""Calls of sequences in a text: `nextval('name')` and `setval('name', …)`, found by their lexemes.
+"""This module finds and rewrites the sequence calls `nextval('name')` and `setval('name', …)`.
 
-A shard cannot draw from a sequence, which is the gateway's. So a default that does is kept there as a call that fails
-and says which one it stands for: `on_shards` writes it so, `at_gateway` reads it back. Nor can a group of nodes, which
-would take that call for one of its own sequences: it gets another (`in_groups`, `from_groups`).
+Sequences belong to the gateway, so a shard cannot use them. On shards, a default that calls `nextval` is stored as a
+placeholder call that fails and names the sequence: `on_shards` writes it, and `at_gateway` restores it. A replication
+group would mistake that placeholder for one of its own sequences, so it gets a different one (`in_groups`,
+`from_groups`).
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ _STAND_IN, _STAND_IN_IN_GROUPS = (
 
 
 def draws(text: str) -> bool:
-    """Whether a text may move a sequence on. True too often rather than too seldom."""
+    """Return whether a text may advance a sequence. False positives are possible."""
     return _DRAWS.search(text) is not None
 
 
 def drawing_texts(text: str, macros: Mapping[str, str]) -> list[str]:
-    """Of a text and the macros that it calls, directly or not, those that call `nextval` or `setval`."""
+    """Return the texts that call `nextval` or `setval`, among `text` and the macros it calls transitively."""
     texts, found = [text], []
-    for one in texts:  # It grows.
+    for one in texts:  # The list grows during the loop.
         called = {name.identifier.lower() for name, then in pairwise(significant(one)) if then.text == "("}
         texts += [macros[name] for name in called & macros.keys() if macros[name] not in texts]
         found += [one] if called & {"nextval", "setval"} else []
@@ -40,7 +41,7 @@ def drawing_texts(text: str, macros: Mapping[str, str]) -> list[str]:
 
 
 def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]]:
-    """The parts of the names of the sequences that a text gives a function, as far as it names them by literals."""
+    """Return the sequence names that a text passes to `function` as literals."""
     names: list[tuple[str, ...]] = []
     for _, _, literal in _calls(text, function):
         found = name_at(significant(_unquoted(literal)), 0)
@@ -50,7 +51,7 @@ def sequence_names(text: str, function: str = "nextval") -> list[tuple[str, ...]
 
 
 def with_sequences(text: str, other: Callable[[tuple[str, ...]], tuple[str, ...] | None]) -> str:
-    """The text drawing from other sequences. other: gives the name of one for a name; None leaves that."""
+    """Rename the sequences in `nextval` calls. `other` returns the new name, or None to keep the old one."""
     for start, end, literal in reversed(_calls(text)):
         found = name_at(significant(_unquoted(literal)), 0)
         if found is not None and (name := other(found[0])) is not None:
@@ -59,17 +60,17 @@ def with_sequences(text: str, other: Callable[[tuple[str, ...]], tuple[str, ...]
 
 
 def on_shards(text: str) -> str:
-    """The text with each `nextval('name')` replaced by the call that stands for it on a shard."""
+    """Replace each `nextval('name')` with its placeholder for shards."""
     return _with_stand_ins(text, _REASON)
 
 
 def in_groups(text: str) -> str:
-    """The same for a group of nodes."""
+    """Replace each `nextval('name')` with its placeholder for replication groups."""
     return _with_stand_ins(text, _REASON_IN_GROUPS)
 
 
 def from_groups(text: str) -> str:
-    """A definition as its user knows it, from the one that a group has."""
+    """Restore the `nextval` calls in DDL that comes from a replication group."""
     return _STAND_IN_IN_GROUPS.sub(lambda found: f"nextval('{found.group(1)}')", text)
 
 
@@ -84,17 +85,17 @@ def _with_stand_ins(text: str, reason: str) -> str:
 
 
 def at_gateway(default: str) -> str:
-    """The default of a column as its user knows it, from the one that a shard has."""
+    """Restore the `nextval` calls in a column default that comes from a shard."""
     return _STAND_IN.sub(lambda found: f"nextval('{found.group(1)}')", default)
 
 
 def at_gateway_sql(column: str) -> str:
-    """The same as an SQL expression over a column of text."""
+    """Return an SQL expression that applies `at_gateway` to a text column."""
     return f"system.main.regexp_replace({column}, {quote_string(_STAND_IN.pattern)}, 'nextval(''\\1'')', 'g')"
 
 
 def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:
-    """(start, end, literal) of each `nextval('…')`, or of how each `setval('…',` begins."""
+    """Return (start, end, literal) for each `nextval('…')`, or for each prefix `setval('…',`."""
     lexemes = significant(text)
     calls: list[tuple[int, int, str]] = []
     for index, lexeme in enumerate(lexemes[:-3]):

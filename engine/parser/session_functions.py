@@ -19,7 +19,7 @@ _USERS = {
 
 @dataclass(frozen=True, slots=True)
 class SessionValue:
-    """It names a custom setting, in lowercase. A required one is an error if it is not set, instead of NULL."""
+    """A `SessionValue` names a custom setting in lowercase. If unset, a required one is an error instead of NULL."""
 
     name: str
     is_required: bool = False

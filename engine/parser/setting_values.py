@@ -19,14 +19,18 @@ _SIZE = regex(r"([0-9]+)([KMGT])(I?)B")
 
 @dataclass(frozen=True, slots=True)
 class Values:
-    """takes: describes them for users. read: gets a value and its setting's name, and returns None for a wrong one."""
+    """`Values` defines what a setting accepts.
+
+    `takes` describes that for users. `read` takes a value and the setting's name, and returns the canonical text, or
+    None if invalid.
+    """
 
     takes: str
     read: Callable[[str, str], str | None]
 
 
 def one_of(*words: str, unsupported: Collection[str] = ()) -> Values:
-    """Accept these in any case, with blanks, hyphens or underscores. unsupported: those that only PostgreSQL has."""
+    """Accept `words` in any case, with blanks, hyphens or underscores. Reject PostgreSQL's `unsupported` values."""
     known = {word.replace("_", " "): str(word) for word in words}
 
     def read(value: str, name: str) -> str | None:
@@ -63,7 +67,7 @@ def matching(pattern: str, takes: str, fold: Callable[[str], str] = str.lower) -
 
 
 def duration(least: str = "", most: str = "", *, zero: str = "", off: str = "") -> Values:
-    """Accept a duration, within bounds if any are given. zero, off: what these values mean, if they are special."""
+    """Accept a duration within optional bounds. `zero` and `off` describe those values if they are special."""
     takes = "a duration" + (most and f" from {least} to {most}") + (zero and f"; 0 for {zero}")
 
     def read(value: str, name: str) -> str:
@@ -100,6 +104,6 @@ def web_address(value: str, _name: str) -> str | None:
 
 
 def masked_url(value: str) -> str:
-    """What others see of such an address: who has the rest of it can send there, too."""
+    """Mask a URL's credentials and path, since anyone who knows them could post to it."""
     parts = urlsplit(value)
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}/***" if parts.netloc else value

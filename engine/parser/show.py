@@ -1,4 +1,4 @@
-"""`SHOW x [FROM table] [WHERE …]` as a query on the system table x; FROM is for SHOW SHARDS alone."""
+"""This module turns `SHOW x [WHERE …]` into a query on system table x. SHOW SHARDS also takes `FROM table`."""
 
 from __future__ import annotations
 
@@ -10,13 +10,15 @@ from .names import name_at
 from .statement import Statement
 
 UNRESERVED_LISTS = ("ARCHIVE", "BACKUPS", "CERTIFICATES", "COMMITS", "JOBS", "STANDBY", "SUBSCRIPTIONS")
-"""Where a table has one of these names, SHOW describes that, as it did before there were these lists."""
+"""If a table has one of these names, SHOW describes the table instead, for backward compatibility."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShownList:
-    """name: the system table. relation: what stands behind FROM in the query, which goes on with the statement's text
-    at `rest_start`. table: the one whose shards are wanted, if one is named; its name is at `table_start`.
+    """A `ShownList` is a parsed SHOW of the system table `name`.
+
+    The query reads from `relation`, and continues with the statement's text at `rest_start`. `table`, at offset
+    `table_start`, is the table of SHOW SHARDS FROM, if any.
     """
 
     name: str
@@ -27,7 +29,7 @@ class ShownList:
 
 
 def parse_shown_list(statement: Statement) -> ShownList:
-    """Take apart a statement that `classify` found to be SHOW_CATALOG."""
+    """Parse a statement of kind SHOW_CATALOG."""
     name, start = BY_NAMES.get(statement.object_kind, statement.object_kind), statement.body_start
     relation = f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])

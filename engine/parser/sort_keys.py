@@ -1,4 +1,4 @@
-"""A table's sort key, as `SORTED BY (…)` declares it and as ORDER BY applies it."""
+"""This module represents a table's sort key, as `SORTED BY (…)` declares it and ORDER BY applies it."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _UNSORTABLE = regex(r"(?s)(?:STRUCT|TUPLE|MAP|UNION|VARIANT|GEOMETRY|AGGREGATE_S
 
 @dataclass(frozen=True, slots=True)
 class SortColumn:
-    """One column of a sort key."""
+    """A `SortColumn` is one column of a sort key."""
 
     name: str
     is_descending: bool = False
@@ -21,7 +21,7 @@ class SortColumn:
 
     @property
     def direction(self) -> str:
-        """Its direction in full, so that no session setting can change it."""
+        """Return the explicit direction and NULL order, so that no session setting can change them."""
         return f"{'DESC' if self.is_descending else 'ASC'} NULLS {'FIRST' if self.nulls_first else 'LAST'}"
 
 

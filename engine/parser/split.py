@@ -1,8 +1,7 @@
-"""A script cut into statements at its semicolons.
+"""This module splits a script into statements at its semicolons, without validating them.
 
-Promises: each statement's text is verbatim, from its first lexeme to its last; a semicolon inside quotes or comments
-does not cut; statements that hold nothing but comments are left out.
-Leaves to others: whether a statement means anything.
+Each statement's text is verbatim. Semicolons inside quotes or comments are ignored, and comment-only statements are
+omitted.
 """
 
 from __future__ import annotations
@@ -15,12 +14,12 @@ from .lexer import Kind, scan
 from .text_cache import by_text
 
 _ONE = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
-"""Most texts of one statement: they are told without lexemes, of which a long INSERT has many."""
+"""This recognizes most single statements without lexing, which is expensive for a long INSERT."""
 
 
 @dataclass(frozen=True, slots=True)
 class StatementText:
-    """One statement without its semicolon: its text, the offset and the line (from 1) of its first lexeme."""
+    """This is one statement without its semicolon, with the offset and 1-based line of its first lexeme."""
 
     text: str
     start: int
@@ -29,9 +28,9 @@ class StatementText:
 
 @dataclass(frozen=True, slots=True)
 class Script:
-    """The finished statements of a text, and what follows the last semicolon.
+    """A `Script` holds a text's terminated statements, and the `rest` after the last semicolon.
 
-    rest is empty if only blanks and comments follow. unfinished tells that it ends inside a quote or a comment.
+    `rest` is empty if only whitespace and comments follow. `unfinished` means that it ends inside a quote or comment.
     """
 
     statements: tuple[StatementText, ...]
@@ -41,7 +40,7 @@ class Script:
     unfinished: bool
 
     def all_statements(self) -> tuple[StatementText, ...]:
-        """The statements with the rest taken as one more, as for a file that lacks its last semicolon."""
+        """Return all statements, including a last one that lacks its semicolon."""
         if not self.rest:
             return self.statements
         return (*self.statements, StatementText(self.rest, self.rest_start, self.rest_line))
@@ -49,7 +48,7 @@ class Script:
 
 @by_text
 def split_script(text: str) -> Script:
-    """Cut `text` at its top-level semicolons."""
+    """Split `text` at its top-level semicolons."""
     statements: list[StatementText] = []
     first: int | None = None
     end = 0
@@ -78,15 +77,15 @@ def split_script(text: str) -> Script:
 
 
 def several_statements(text: str) -> tuple[StatementText, ...]:
-    """The statements of a text that has more than one; none of any other."""
+    """Return a text's statements if there are several, otherwise an empty tuple."""
     statements = () if ";" not in text or _ONE.fullmatch(text) else split_script(text).all_statements()
     return statements if len(statements) > 1 else ()
 
 
 def single_statement(text: str) -> str:
-    """The one statement in `text`, with blanks in the place of what stands before it, so that positions stay right.
+    """Return the only statement in `text`, padded on the left to preserve positions.
 
-    An empty string if there is none. Raises ProgrammingError 42601 if there are several.
+    The result is empty if there is no statement. Raises ProgrammingError (42601) if there are several.
     """
     statements = split_script(text).all_statements()
     if len(statements) > 1:

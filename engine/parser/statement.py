@@ -46,16 +46,16 @@ if TYPE_CHECKING:
 
 
 class Statement:
-    """The one statement in a text. written: the text as it came, perhaps with a semicolon."""
+    """This is one lazily parsed statement. `written` is the original text, possibly with a semicolon."""
 
     def __init__(self, written: str) -> None:
         self.written = written
         self.verb = first_word(written)
-        """Its first word. The fast paths go by this, since `kind` tokenizes the whole text."""
+        """The verb is the first word. Fast paths use it, because `kind` tokenizes the whole text."""
 
     @cached_property
     def text(self) -> str:
-        """The statement alone, its positions as they were. Raises ProgrammingError (42601) if there are several."""
+        """Return the bare statement with positions preserved. Raises ProgrammingError (42601) if there are several."""
         return single_statement(self.written)
 
     @cached_property
@@ -63,7 +63,7 @@ class Statement:
         return classify(self.text)
 
     def in_words(self, text: str) -> Statement:
-        """The same statement, said in other words that change nothing of its kind."""
+        """Return the statement with a rewritten text, which must have the same classification."""
         if text is self.text:
             return self
         other = Statement(text)
@@ -72,22 +72,22 @@ class Statement:
 
     @property
     def lexemes(self) -> list[Lexeme]:
-        """These are for code that rewrites the text in place, or looks inside expressions."""
+        """Return the lexemes, for code that rewrites the text in place or inspects expressions."""
         return significant(self.text)
 
     @property
     def reader(self) -> Reader:
-        """It adds the depth of each lexeme."""
+        """Return a `Reader`, which adds the depth of each lexeme."""
         return Reader(self.text)
 
     @cached_property
     def kind(self) -> StatementKind:
-        """It selects the handler."""
+        """Return the statement kind, which selects the handler."""
         return self._classified.kind
 
     @property
     def numbered(self) -> Statement:
-        """The same statement with `$1`, `$2`, … in place of `?`, so that each of its parts can be bound alone."""
+        """Return the statement with `$1`, `$2`, … in place of `?`, so that its parts can be bound separately."""
         return self._renumbered or self
 
     @cached_property
@@ -97,180 +97,180 @@ class Statement:
 
     @cached_property
     def target_span(self) -> tuple[Name, int, int] | None:
-        """The target, with the offsets at which its name starts and ends."""
+        """Return the target's name with its start and end offsets, or None."""
         return find_target(self.text)
 
     @property
     def target(self) -> Name | None:
-        """The name of what it writes or defines, if any. For a new index or a trigger, that is the table."""
+        """Return the target of DML or DDL, if any. For a new index or a trigger, that is the table."""
         return None if self.target_span is None else self.target_span[0]
 
     @cached_property
     def name(self) -> Name:
-        """The name of the object that DDL creates or drops, or `("",)`."""
+        """Return the name of the object that DDL creates or drops, or `("",)`."""
         return object_name(self.text, self.target_kind.rpartition(" ")[2])
 
     @cached_property
     def listed_names(self) -> list[Name] | None:
-        """All names of a DROP or TRUNCATE; None for other statements, and for a malformed list."""
+        """Return all names in a DROP or TRUNCATE, or None for other statements and malformed lists."""
         if self.kind is StatementKind.TRUNCATE:
             return truncated_names(self.text)
         return dropped_names(self.text) if self.kind is StatementKind.DROP else None
 
     @cached_property
     def references(self) -> References:
-        """The relations, functions, sequences and types that it uses."""
+        """Return the relations, functions, sequences and types that the statement uses."""
         return references_in(self.text)
 
     @cached_property
     def identifiers(self) -> set[str]:
-        """All that may be a name in it, in lowercase."""
+        """Return every lexeme that may be a name, in lowercase."""
         return identifiers(self.text)
 
     @cached_property
     def keywords(self) -> set[str]:
-        """Its unquoted words, in uppercase."""
+        """Return the unquoted words in uppercase."""
         return keywords(self.text)
 
     @cached_property
     def operands(self) -> list[str]:
-        """What follows the verb of a SHOW, DETACH or the like, without quotes."""
+        """Return the unquoted lexemes after the verb of a SHOW, DETACH or similar statement."""
         return operands(self.text)
 
     @cached_property
     def insert(self) -> InsertParts | None:
-        """The parts of an INSERT; None for any other statement."""
+        """Return the parsed INSERT, or None for any other statement."""
         return parse_insert(self.text) if self.kind is StatementKind.INSERT else None
 
     @cached_property
     def change(self) -> ChangeParts | None:
-        """The parts of an UPDATE, DELETE or MERGE."""
+        """Return the parsed UPDATE, DELETE or MERGE, or None."""
         return parse_change(self.text)
 
     @cached_property
     def head_and_returning(self) -> tuple[str, str | None]:
-        """A write up to RETURNING, and the list after that."""
+        """Return a write's text before RETURNING, and its RETURNING list or None."""
         return split_returning(self.text)
 
     @property
     def returning(self) -> str | None:
-        """The list after the RETURNING of a write."""
+        """Return a write's RETURNING list, or None."""
         return self.head_and_returning[1]
 
     @cached_property
     def nested_writes(self) -> list[Statement]:
-        """The writes in its WITH."""
+        """Return the writes in the statement's WITH clause."""
         return [Statement(self.text[one.start : one.end]) for one in changes_within(self.text)]
 
     @cached_property
     def restarts_identity(self) -> bool:
-        """Whether a TRUNCATE has RESTART IDENTITY."""
+        """Return whether a TRUNCATE has RESTART IDENTITY."""
         return restarts_identity(self.text)
 
     @cached_property
     def copy_from(self) -> CopyParts | None:
-        """The parts of a COPY … FROM."""
+        """Return the parsed COPY … FROM, or None."""
         return parse_copy(self.text)
 
     @cached_property
     def copy_to(self) -> CopyToParts | None:
-        """The parts of a COPY … TO."""
+        """Return the parsed COPY … TO, or None."""
         return parse_copy_to(self.text)
 
     @cached_property
     def transfer(self) -> Transfer | None:
-        """The parts of an EXPORT, IMPORT or COPY FROM DATABASE."""
+        """Return the parsed EXPORT, IMPORT or COPY FROM DATABASE, or None."""
         return parse_transfer(self.text)
 
     @cached_property
     def call(self) -> Call | None:
-        """The parts of a CALL; None for any other statement."""
+        """Return the parsed CALL, or None for any other statement."""
         return parse_call(self.text) if self.verb == "CALL" else None
 
     @cached_property
     def advisory(self) -> AdvisoryCall | None:
-        """A query's call of an advisory lock function."""
+        """Return a query's advisory lock call, if any."""
         return parse_advisory(self.text)
 
     @cached_property
     def row_locks(self) -> LockingSelect | None:
-        """A query's FOR UPDATE and FOR SHARE clauses."""
+        """Return a query's FOR UPDATE and FOR SHARE clauses, if any."""
         return parse_row_locks(self.text)
 
     @cached_property
     def create_table(self) -> CreateTable:
-        """The parts of a CREATE TABLE."""
+        """Return the parsed CREATE TABLE."""
         return parse_create_table(self.text)
 
     @cached_property
     def index(self) -> IndexClause | None:
-        """The keys and the condition of a CREATE INDEX."""
+        """Return the keys and condition of a CREATE INDEX, or None."""
         return index_clause(self.text, self.lexemes)
 
     @cached_property
     def definition_kind(self) -> str:
-        """The kind under which the catalog stores what it creates."""
+        """Return the catalog kind of the object that the statement creates."""
         return definition_kind(self.text, self.object_kind)
 
     @cached_property
     def trigger_head(self) -> tuple[str, Name] | None:
-        """The names of the trigger that it creates or drops, and of its table."""
+        """Return the trigger and table names of a CREATE or DROP TRIGGER, or None."""
         return trigger_and_table(self.text)
 
     @cached_property
     def trigger(self) -> TriggerParts | None:
-        """The parts of a CREATE TRIGGER."""
+        """Return the parsed CREATE TRIGGER, or None."""
         return parse_trigger(self.text)
 
     @cached_property
     def comment(self) -> CommentOn:
-        """The parts of a COMMENT ON."""
+        """Return the parsed COMMENT ON."""
         return parse_comment(self.text)
 
     @cached_property
     def sequence_change(self) -> AlterSequence:
-        """The parts of an ALTER SEQUENCE."""
-        from .alter_sequence import parse_alter_sequence  # Late: the statement is rare.
+        """Return the parsed ALTER SEQUENCE."""
+        from .alter_sequence import parse_alter_sequence  # Imported lazily: the statement is rare.
 
         return parse_alter_sequence(self.text)
 
     @cached_property
     def materialized_view(self) -> ViewStatement:
-        """The parts of a statement about a materialized view."""
-        from .materialized import parse_view_statement  # Late: the statement is rare.
+        """Return the parsed materialized view statement."""
+        from .materialized import parse_view_statement  # Imported lazily: the statement is rare.
 
         return parse_view_statement(self.text)
 
     @cached_property
     def policy(self) -> PolicyStatement:
-        """The parts of a CREATE, ALTER or DROP POLICY."""
-        from .policies import parse_policy  # Late: the statement is rare.
+        """Return the parsed CREATE, ALTER or DROP POLICY."""
+        from .policies import parse_policy  # Imported lazily: the statement is rare.
 
         return parse_policy(self.text)
 
     @cached_property
     def security_switch(self) -> SecuritySwitch:
-        """The parts of an ALTER with ROW LEVEL SECURITY or security_invoker."""
-        from .policies import parse_switch  # Late: the statement is rare.
+        """Return the parsed ALTER with ROW LEVEL SECURITY or security_invoker."""
+        from .policies import parse_switch  # Imported lazily: the statement is rare.
 
         return parse_switch(self.text)
 
     @cached_property
     def resharding(self) -> Request:
-        """The parts of a statement that starts or controls a resharding task."""
-        from .resharding import parse_resharding  # Late: the statement is rare.
+        """Return the parsed request to start or control a resharding task."""
+        from .resharding import parse_resharding  # Imported lazily: the statement is rare.
 
         return parse_resharding(self.text)
 
     @cached_property
     def explained(self) -> Statement:
-        """The statement inside an EXPLAIN or EXPLAIN ROUTE."""
+        """Return the statement inside an EXPLAIN or EXPLAIN ROUTE."""
         is_route = self.kind is StatementKind.EXPLAIN_ROUTE
         return Statement(self.text[self.body_start if is_route else self.explain.body_start :])
 
     @cached_property
     def executed_name(self) -> str:
-        """The lowercase name in an EXECUTE, or nothing. Unlike `prepared`, it does not read the arguments."""
+        """Return the lowercase name in an EXECUTE, or an empty string, without lexing the arguments."""
         return (
             "".join(one.identifier.lower() for one in leading(self.written, 2)[1:])
             if self.verb == "EXECUTE"
@@ -279,98 +279,98 @@ class Statement:
 
     @cached_property
     def explain(self) -> ExplainParts:
-        """The options of an EXPLAIN."""
+        """Return the options of an EXPLAIN."""
         return parse_explain(self.text)
 
     @cached_property
     def control(self) -> TransactionStatement:
-        """What a transaction control statement says."""
+        """Return the parsed transaction control statement."""
         return parse_transaction(self.text)
 
     @cached_property
     def lock(self) -> LockStatement:
-        """What a LOCK or UNLOCK says."""
+        """Return the parsed LOCK or UNLOCK."""
         return parse_lock(self.text)
 
     @cached_property
     def alteration(self) -> Alteration:
-        """The parts of an ALTER. Any other statement has none."""
+        """Return the parsed ALTER, which is empty for any other statement."""
         return parse_alter(self.text) if self.verb == "ALTER" else Alteration(self.text)
 
     @cached_property
     def configuration(self) -> Configuration:
-        """What a SET, RESET, USE or PRAGMA says."""
+        """Return the parsed SET, RESET, USE or PRAGMA."""
         return parse_configuration(self.text)
 
     @cached_property
     def prepared(self) -> PreparedCommand:
-        """What a PREPARE, EXECUTE or DEALLOCATE says."""
+        """Return the parsed PREPARE, EXECUTE or DEALLOCATE."""
         return parse_prepared(self.text)
 
     @cached_property
     def maintenance(self) -> Maintenance | None:
-        """What a CHECKPOINT, VACUUM, ANALYZE or OPTIMIZE says; None for any other statement."""
+        """Return the parsed CHECKPOINT, VACUUM, ANALYZE or OPTIMIZE, or None for any other statement."""
         return parse_maintenance(self.text)
 
     @cached_property
     def cascades(self) -> bool:
-        """Whether it is a DROP with CASCADE."""
+        """Return whether this is a DROP with CASCADE."""
         return self.kind is StatementKind.DROP and drop_cascades(self.text)
 
     @cached_property
     def target_kind(self) -> str:
-        """The kind of object that DDL names. Unlike `object_kind`, it also covers ALTER and COMMENT ON."""
+        """Return the kind of object that DDL names. Unlike `object_kind`, this covers ALTER and COMMENT ON."""
         if self.kind is StatementKind.COMMENT:
             return self.comment.kind.partition(" ")[0]
         return self.alteration.object_kind if self.kind is StatementKind.ALTER else self.object_kind
 
     @property
     def targets_index(self) -> bool:
-        """Whether it drops or comments on an index, and so does not name the table that it changes."""
+        """Return whether this drops or comments on an index, and so does not name the affected table."""
         return self.kind in (StatementKind.DROP, StatementKind.COMMENT) and self.target_kind == "INDEX"
 
     @property
     def object_kind(self) -> str:
-        """For CREATE and DROP what it is about (`TABLE`, `VIEW`, `MACRO`, …)."""
+        """Return the object kind of a CREATE or DROP (`TABLE`, `VIEW`, `MACRO`, …)."""
         return self._classified.object_kind
 
     @property
     def body_start(self) -> int:
-        """The offset of the statement behind EXPLAIN or SHOW; 0 for the others."""
+        """Return the offset of the body after EXPLAIN or SHOW, or 0 for other statements."""
         return self._classified.body_start
 
     @property
     def is_temporary(self) -> bool:
-        """Whether it is a CREATE TEMPORARY."""
+        """Return whether this is a CREATE TEMPORARY."""
         return self._classified.temporary
 
     @property
     def is_unique(self) -> bool:
-        """Whether it is a CREATE UNIQUE INDEX."""
+        """Return whether this is a CREATE UNIQUE INDEX."""
         return self._classified.unique
 
     @property
     def has_comma(self) -> bool:
-        """Whether it lists anything, however malformed the list is."""
+        """Return whether the statement contains a comma, even in a malformed list."""
         return any(lexeme.text == "," for lexeme in self.lexemes)
 
     @property
     def if_exists(self) -> bool:
-        """Whether a DROP has IF EXISTS, or a CREATE IF NOT EXISTS."""
+        """Return whether a DROP has IF EXISTS, or a CREATE has IF NOT EXISTS."""
         return self._classified.if_exists
 
     @property
     def or_replace(self) -> bool:
-        """Whether it is a CREATE OR REPLACE."""
+        """Return whether this is a CREATE OR REPLACE."""
         return self._classified.or_replace
 
     @property
     def reads_nothing(self) -> bool:
-        """Whether it is certain to read no table, and so needs no snapshot."""
+        """Return whether the statement certainly reads no table, and so needs no snapshot."""
         is_plain_setting = self.kind is StatementKind.SETTING and "(" not in self.text
         return is_plain_setting or self.kind in (StatementKind.TRANSACTION, StatementKind.EMPTY)
 
     @property
     def names_files(self) -> bool:
-        """Whether it may name a CSV or JSON file that it reads."""
+        """Return whether the statement may read a CSV or JSON file."""
         return names_files(self.text, self._classified)

@@ -1,9 +1,9 @@
-"""The statement that follows tables, and the words of its rows.
+"""This module parses SUBSCRIBE and defines the format of its rows.
 
     SUBSCRIBE TO table [, …] [FROM position] [WITH SNAPSHOT] [UNTIL NOW]
     SUBSCRIBE POSITION [OF table [, …]]
 
-Leaves to others: what it does (`cdc/stream/`).
+`cdc/stream/` executes the statements.
 """
 
 from __future__ import annotations
@@ -20,8 +20,10 @@ from .names import name_at
 from .reader import Reader
 
 ASK_POSITION = "SUBSCRIBE POSITION"
-"""What any node asks the primary: it answers with a position that is behind all commits, and in the archive.
-With tables it first has their rows captured, and also gives the position as a time."""
+"""Nodes send this to the primary, which returns an archived position that follows all commits so far.
+
+Given tables, it first enables their change capture, and also returns the position as a time.
+"""
 
 LEADING = (
     Column("_position", "VARCHAR"),
@@ -30,17 +32,17 @@ LEADING = (
     Column("_table", "VARCHAR"),
     Column("_kind", "VARCHAR"),
 )
-"""The columns before those of the tables."""
+"""These metadata columns precede the tables' columns."""
 
 GOES_ON = "The position behind that change is "
-"""How the detail of an error begins that tells, in quotes, where to go on behind a change of a definition."""
+"""This starts the error detail that gives the quoted position at which to resume after a schema change."""
 
 _SYNTAX = "SUBSCRIBE TO table [, …] [FROM 'position'] [WITH SNAPSHOT] [UNTIL NOW]"
 _BARE = re.compile(r"[A-Za-z_][A-Za-z_0-9]*")
 
 
 class RowKind(StrEnum):
-    """What a row tells. COMMIT and PROGRESS are of no table: all up to their position has been told."""
+    """These are the kinds of row. COMMIT and PROGRESS have no table, and confirm delivery up to their position."""
 
     SNAPSHOT = "snapshot"
     INSERT = "insert"
@@ -53,7 +55,7 @@ class RowKind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Subscribe:
-    """names: the parts of each table's name. position: behind which changes are told; None for now."""
+    """This is a parsed SUBSCRIBE to the tables in `names`. It streams the changes after `position` (None: now)."""
 
     names: tuple[tuple[str, ...], ...]
     position: str | None = None
@@ -62,14 +64,14 @@ class Subscribe:
 
     @property
     def sql(self) -> str:
-        """Its text."""
+        """Return the statement as SQL."""
         tables = ", ".join(".".join(map(quote_identifier, name)) for name in self.names)
         start = "" if self.position is None else f" FROM {quote_string(self.position)}"
         return f"SUBSCRIBE TO {tables}{start}{' WITH SNAPSHOT' * self.with_snapshot}{' UNTIL NOW' * self.until_now}"
 
 
 def parse_subscribe(sql: str, parameters: Parameters = None) -> Subscribe:
-    """Take one apart. Its position may be its one parameter, and NULL for none. Raises ProgrammingError."""
+    """Parse a SUBSCRIBE. Only its position may be a parameter, with NULL for none. Raises ProgrammingError."""
     reader = Reader(sql)
     if reader.word(1) != "TO":
         raise _malformed(reader, 1)
@@ -93,7 +95,7 @@ def parse_subscribe(sql: str, parameters: Parameters = None) -> Subscribe:
 
 
 def parse_names(text: str, first: int = 0) -> list[tuple[str, ...]]:
-    """The names that a text lists from its word of this index to its end. Raises ProgrammingError."""
+    """Parse the list of names from lexeme `first` to the end of a text. Raises ProgrammingError."""
     reader = Reader(text)
     names, at = _names(reader, first) if first < reader.end else ([], reader.end)
     if at < reader.end:
@@ -102,7 +104,7 @@ def parse_names(text: str, first: int = 0) -> list[tuple[str, ...]]:
 
 
 def _names(reader: Reader, at: int) -> tuple[list[tuple[str, ...]], int]:
-    """Those of a list, and the index after it."""
+    """Return the names in a comma-separated list, and the index after it."""
     names: list[tuple[str, ...]] = []
     while True:
         if (found := name_at(reader.lexemes, at)) is None:
@@ -114,7 +116,7 @@ def _names(reader: Reader, at: int) -> tuple[list[tuple[str, ...]], int]:
 
 
 def written(parts: Sequence[str]) -> str:
-    """A name as the rows of a subscription have it: in quotes only where it is no plain word."""
+    """Format a table name for subscription rows, quoting only the parts that are not plain words."""
     return ".".join(part if _BARE.fullmatch(part) else quote_identifier(part) for part in parts)
 
 

@@ -1,7 +1,4 @@
-"""TRUNCATE and DROP TABLE of several tables: the names in their lists.
-
-Leaves to others: what is no such list, which DuckDB judges.
-"""
+"""This module parses the table lists of TRUNCATE and DROP TABLE. DuckDB validates unrecognized forms."""
 
 from __future__ import annotations
 
@@ -26,7 +23,7 @@ Name = tuple[str, ...]
 
 
 def truncated_names(sql: str) -> list[Name] | None:
-    """The tables that a TRUNCATE names; None if it is written in another way. Raises NotSupportedError for CASCADE."""
+    """Return the tables of a TRUNCATE, or None for an unrecognized form. Raises NotSupportedError for CASCADE."""
     lexemes = [lexeme for lexeme in significant(sql) if lexeme.upper != "TABLE"]
     names = _names(lexemes, 1, (*_BEHIND, *_RESTARTS))
     if names is None and lexemes[-1].upper == "CASCADE":
@@ -39,19 +36,19 @@ def truncated_names(sql: str) -> list[Name] | None:
 
 
 def truncations(sql: str) -> list[str]:
-    """A TRUNCATE as DuckDB reads it, for each of its tables."""
+    """Split a TRUNCATE into one DuckDB statement per table."""
     names = truncated_names(sql)
     return [sql] if names is None else [on_one("TRUNCATE", name) for name in names]
 
 
 def restarts_identity(sql: str) -> bool:
-    """Whether a TRUNCATE has the sequences begin anew from which its tables draw."""
+    """Return whether a TRUNCATE has RESTART IDENTITY, which restarts its tables' sequences."""
     words = [lexeme.upper for lexeme in significant(sql)[-3:]]
     return any(words[-len(end) :] == end for end in _RESTARTS)
 
 
 def dropped_names(sql: str) -> list[Name] | None:
-    """The tables that a DROP TABLE [IF EXISTS] names; None if it is written in another way."""
+    """Return the tables of a DROP TABLE [IF EXISTS], or None for an unrecognized form."""
     lexemes = significant(sql)
     is_conditional = [lexeme.upper for lexeme in lexemes[2:4]] == ["IF", "EXISTS"]
     return _names(lexemes, 4 if is_conditional else 2, _BEHIND_DROP)
@@ -65,7 +62,7 @@ def drop_cascades(sql: str) -> bool:
 
 
 def one_by_one(sql: str) -> Sequence[str]:
-    """What a TRUNCATE or DROP TABLE of several tables does, as a statement for each; any other statement as it is."""
+    """Split a multi-table TRUNCATE or DROP TABLE into one statement per table. Other SQL is unchanged."""
     if first_word(sql) not in ("DROP", "TRUNCATE") or "," not in sql:
         return (sql,)
     lexemes = significant(sql)
@@ -82,7 +79,7 @@ def one_by_one(sql: str) -> Sequence[str]:
 
 
 def on_one(verb: str, name: Name) -> str:
-    """The statement on one table."""
+    """Build the statement that applies `verb` to one table."""
     return f"{verb} {'.'.join(map(quote_identifier, name))}"
 
 

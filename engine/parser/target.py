@@ -1,4 +1,4 @@
-"""What a statement is about that changes or defines something: where its name stands, and what it is."""
+"""This module finds the name and position of the target of a DML or DDL statement."""
 
 from __future__ import annotations
 
@@ -29,12 +29,12 @@ _BEHIND_VERB = {
     "UPDATE": (),
     "COPY": (),
 }
-"""What may stand between the verb of a change and its target: words that are no names there."""
+"""These keywords may appear between a DML verb and its target, and cannot be names there."""
 _BEGINNING = 1000
 
 
 def beginning_of(sql: str) -> str:
-    """Enough of a statement to contain its verb and its target."""
+    """Return a prefix of a statement that is long enough to contain its verb and target."""
     head = sql[:_BEGINNING]
     if "--" in head or "/*" in head:
         return " ".join(lexeme.text for lexeme in significant(sql)[:_BEGINNING])
@@ -42,16 +42,16 @@ def beginning_of(sql: str) -> str:
 
 
 def name_of_target(sql: str) -> tuple[str, ...] | None:
-    """The parts of the name of what a change, or a statement that defines something, is about.
+    """Return the name parts of the target of a DML or DDL statement, or None.
 
-    A trigger is about its table, as an index is where it is made, and a comment on a column about the column's.
+    For a trigger, a new index or a column comment, the target is the table.
     """
     found = find_target(sql)
     return None if found is None else found[0]
 
 
 def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
-    """As `name_of_target`, with the offsets in the text at which the name starts and ends."""
+    """Return `name_of_target` with the name's start and end offsets."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     start = 0
@@ -69,9 +69,9 @@ def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
 
 
 def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:
-    """Where the name of the target begins, of the statement whose first word is at `start`.
+    """Return the lexeme index of the target's name, in the statement that begins at `start`.
 
-    Words are skipped where they cannot be names only: many may be either.
+    Many keywords are also valid names, so they are skipped only where they cannot be names.
     """
     words = [lexeme.upper for lexeme in lexemes]
     at = start + 1

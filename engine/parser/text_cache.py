@@ -1,7 +1,7 @@
-"""What follows from a text alone is found out once, however often the text comes.
+"""This module memoizes functions that depend only on an SQL text.
 
-To cut, classify and check an analytical query takes a millisecond, a tenth of what DuckDB needs for a short one.
-Promises: only so many texts are kept, and no long ones. What raises is not remembered. Safe for threads.
+Splitting, classifying and checking an analytical query takes a millisecond, a tenth of DuckDB's time for a short one.
+The caches are thread-safe and bounded, and store neither very long texts nor exceptions.
 """
 
 from __future__ import annotations
@@ -13,16 +13,16 @@ from typing import TypeVar
 _T = TypeVar("_T")
 
 LONGEST_TEXT = 65_536
-"""Longer statements are seldom sent twice, and no cache keeps them."""
+"""Longer statements rarely repeat and are never cached."""
 
 _TEXTS = 128
 _LONG_TEXTS = 8
 _SHORT, _LONG = 128, 8192
-"""Short texts are kept apart, since each new literal in one would push out another."""
+"""Short texts have a separate cache, because each new literal would otherwise evict a longer text."""
 
 
 def by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
-    """The same function, which remembers. It looks at nothing but its text, and nobody changes what it gives."""
+    """Memoize a pure function of a text. Callers must not mutate its results."""
     short, medium, long = (lru_cache(count)(read) for count in (_TEXTS, _TEXTS, _LONG_TEXTS))
 
     @wraps(read)

@@ -1,7 +1,7 @@
-"""Moments and spans of time as people say them: `'10 minutes ago'`, `'2026-01-31 12:00:00+01'`, `'7 days'`.
+"""This module parses times and intervals such as `'10 minutes ago'`, `'2026-01-31 12:00:00+01'` and `'7 days'`.
 
-Promises: a moment is exact to the microsecond. One that a time zone has twice, or not at all, is refused.
-Leaves to others: durations of settings in PostgreSQL's manner (`durations.py`).
+Times have microsecond precision. Ambiguous and nonexistent local times are rejected. `durations.py` handles
+PostgreSQL-style duration settings.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _NAMED_ZONE = re.compile(r"(.*[0-9])\s+([A-Za-z][\w/+-]*)")
 
 
 def span_us(text: str) -> int | None:
-    """What `'90s'`, `'7 days'` or `'1h 30min'` means; None for what is no such text."""
+    """Convert an interval such as `'90s'` or `'1h 30min'` to microseconds, or return None if invalid."""
     folded = text.strip().lower()
     parts = _PART.findall(folded) if _SPAN.fullmatch(folded) else []
     if not parts or any(unit not in _UNITS_US for _, unit in parts):
@@ -43,9 +43,9 @@ def span_us(text: str) -> int | None:
 
 
 def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
-    """The microseconds since 1970 of `now`, `… ago`, or a date and time as ISO 8601 has them. Raises DataError.
+    """Convert `now`, `… ago` or an ISO 8601 timestamp to Unix microseconds. Raises DataError.
 
-    zone: the name of that in which a time is meant that names none; empty for the machine's.
+    `zone` applies to a time without its own zone. If it is empty, the host's zone applies.
     """
     now_us = time.time_ns() // 1000 if now_us is None else now_us
     folded = text.strip().lower()
@@ -72,12 +72,12 @@ def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
 
 
 def datetime_of(time_us: int) -> datetime:
-    """A moment in microseconds since 1970, as a TIMESTAMPTZ."""
+    """Convert Unix microseconds to a UTC datetime."""
     return _EPOCH + time_us * _MICROSECOND
 
 
 def _placed(written: datetime, zone: tzinfo | None, text: str) -> datetime:
-    """A time of the clocks in a zone, or of this machine's."""
+    """Convert a wall-clock time in `zone` (None: the host's) to UTC."""
     first, second = (written.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
     if first.timestamp() != second.timestamp():
         raise DataError(

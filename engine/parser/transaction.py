@@ -1,9 +1,8 @@
-"""Statements of transactions, from text to a value: BEGIN, COMMIT, ROLLBACK, SAVEPOINT, RELEASE, SET TRANSACTION and
-CONSTRAINTS, PREPARE TRANSACTION and what ends that, HOLD COMMITS and SNAPSHOT.
+"""This module parses transaction control statements, which `commands/transactions.py` executes.
 
-They are written as in PostgreSQL and DuckDB: WORK and TRANSACTION are noise, modes may be separated by commas.
-Promises: what is misspelt is a ProgrammingError at its place.
-Leaves to others: what the statements do (`commands/transactions.py`).
+It covers BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, prepared transactions and HOLD. As in
+PostgreSQL and DuckDB, WORK and TRANSACTION are noise words, and commas may separate modes. Syntax errors raise
+ProgrammingError with a position.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ from .words import Words
 
 @dataclass(frozen=True, slots=True)
 class Modes:
-    """How a transaction shall run; None where the statement leaves it to the session's default."""
+    """These are a transaction's modes. None means the session's default."""
 
     isolation: Isolation | None = None
     read_only: bool | None = None
@@ -28,63 +27,63 @@ class Modes:
 
 @dataclass(frozen=True, slots=True)
 class Begin:
-    """BEGIN, START TRANSACTION."""
+    """This is BEGIN or START TRANSACTION."""
 
     modes: Modes
 
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """COMMIT, END. chain: a transaction of the same modes begins at once."""
+    """This is COMMIT or END. `chain` immediately starts a new transaction with the same modes."""
 
     chain: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Rollback:
-    """ROLLBACK, ABORT. chain: a transaction of the same modes begins at once."""
+    """This is ROLLBACK or ABORT. `chain` immediately starts a new transaction with the same modes."""
 
     chain: bool
 
 
 @dataclass(frozen=True, slots=True)
 class Savepoint:
-    """SAVEPOINT name. Names of savepoints are folded, as all names are."""
+    """This is SAVEPOINT name. Savepoint names are case-folded like all other names."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """RELEASE [SAVEPOINT] name."""
+    """This is RELEASE [SAVEPOINT] name."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class RollbackTo:
-    """ROLLBACK TO [SAVEPOINT] name."""
+    """This is ROLLBACK TO [SAVEPOINT] name."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class SetTransaction:
-    """SET TRANSACTION modes: of the transaction that is open."""
+    """SET TRANSACTION sets the modes of the open transaction."""
 
     modes: Modes
 
 
 @dataclass(frozen=True, slots=True)
 class SetSession:
-    """SET SESSION CHARACTERISTICS AS TRANSACTION modes: of those that the session begins from now on."""
+    """SET SESSION CHARACTERISTICS AS TRANSACTION sets the modes of the session's future transactions."""
 
     modes: Modes
 
 
 @dataclass(frozen=True, slots=True)
 class SetConstraints:
-    """SET CONSTRAINTS: when those of these names, folded, are checked in the open transaction; no name means all."""
+    """SET CONSTRAINTS sets when the open transaction checks constraints. `names` are folded, and empty for ALL."""
 
     names: tuple[str, ...]
     deferred: bool
@@ -92,14 +91,14 @@ class SetConstraints:
 
 @dataclass(frozen=True, slots=True)
 class Prepare:
-    """PREPARE TRANSACTION 'name'."""
+    """This is PREPARE TRANSACTION 'name'."""
 
     name: str
 
 
 @dataclass(frozen=True, slots=True)
 class EndPrepared:
-    """COMMIT PREPARED 'name' or ROLLBACK PREPARED 'name'."""
+    """This is COMMIT PREPARED 'name' or ROLLBACK PREPARED 'name'."""
 
     name: str
     commits: bool
@@ -107,14 +106,14 @@ class EndPrepared:
 
 @dataclass(frozen=True, slots=True)
 class HoldCommits:
-    """HOLD COMMITS FOR n MILLISECONDS. 0: no longer."""
+    """HOLD COMMITS FOR n MILLISECONDS pauses commits. A duration of 0 resumes them."""
 
     duration_ms: int
 
 
 @dataclass(frozen=True, slots=True)
 class HoldSnapshot:
-    """HOLD SNAPSHOT [OFF]."""
+    """This is HOLD SNAPSHOT [OFF]."""
 
     is_on: bool
 
@@ -158,7 +157,7 @@ _USAGE = {
 
 @by_text
 def parse_transaction(text: str) -> TransactionStatement:
-    """The statement in `text`, whose kind is TRANSACTION. Raises ProgrammingError."""
+    """Parse a statement of kind TRANSACTION. Raises ProgrammingError."""
     words = Words(text, "")
     verb = words.name().upper()
     words.usage = _USAGE.get(verb, "")
@@ -235,7 +234,7 @@ def _set(words: Words) -> SetTransaction | SetSession | SetConstraints:
 
 
 def _modes(words: Words) -> Modes:
-    """The modes up to the end; each once."""
+    """Parse modes to the end of the statement. Each may appear only once."""
     modes = Modes()
     seen: set[str] = set()
     while not words.at_end:
@@ -252,7 +251,7 @@ def _modes(words: Words) -> Modes:
 
 
 def _with_mode(modes: Modes, words: Words) -> tuple[str, Modes]:
-    """The next mode: what it is about, and the modes with it."""
+    """Parse the next mode, and return its category and the updated modes."""
     if words.take("ISOLATION"):
         words.expect("LEVEL")
         return "isolation", replace(modes, isolation=_level(words))

@@ -1,6 +1,6 @@
-"""CREATE TRIGGER and DROP TRIGGER taken apart, by their lexemes.
+"""This module parses CREATE TRIGGER and DROP TRIGGER.
 
-Promises: the body is the user's own text. What is not one of the known forms gives None, and DuckDB judges the text.
+The body stays the user's exact text. Unrecognized forms give None, and are left for DuckDB to validate.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
 @dataclass(frozen=True, slots=True)
 class TriggerParts:
-    """A CREATE TRIGGER in pieces.
+    """`TriggerParts` holds a parsed CREATE TRIGGER.
 
-    timing: `BEFORE`, `AFTER` or `INSTEAD`. event: `INSERT`, `UPDATE` or `DELETE`. columns: those behind UPDATE OF.
-    old_table, new_table: what the body calls the transition tables; empty for none. body_start: its offset.
+    `timing` is `BEFORE`, `AFTER` or `INSTEAD`, and `event` is `INSERT`, `UPDATE` or `DELETE`. `columns` follow UPDATE
+    OF. `old_table` and `new_table` name the transition tables, or are empty. `body_start` is the body's offset.
     """
 
     name: str
@@ -34,7 +34,7 @@ class TriggerParts:
     body_start: int
 
     def body_over(self, old: str, new: str) -> str:
-        """The body with its transition tables as these queries, unless its own WITH takes their names."""
+        """Return the body with the queries `old` and `new` as its transition tables, unless its CTEs shadow them."""
         own = common_names(self.body)
         tables = [
             f"{quote_identifier(name)} AS ({query})"
@@ -45,13 +45,13 @@ class TriggerParts:
 
 
 def trigger_and_table(text: str) -> tuple[str, tuple[str, ...]] | None:
-    """The name of the trigger that a statement makes or drops, and that of its table."""
+    """Return the trigger and table names of a CREATE or DROP TRIGGER, or None."""
     found = _head(Reader(text))
     return None if found is None else found[:2]
 
 
 def parse_trigger(text: str) -> TriggerParts | None:
-    """Take apart a CREATE TRIGGER."""
+    """Parse a CREATE TRIGGER, or return None for an unrecognized form."""
     reader = Reader(text)
     found = _head(reader)
     if found is None:
@@ -86,7 +86,7 @@ def parse_trigger(text: str) -> TriggerParts | None:
 
 
 def with_column_renamed(text: str, old: str, new: str) -> str:
-    """A CREATE TRIGGER whose UPDATE OF has another name for a column. new: as SQL writes it."""
+    """Rename a column in a CREATE TRIGGER's UPDATE OF list. `new` must already be quoted as needed."""
     reader = Reader(text)
     found = _head(reader)
     start = None if found is None else reader.find(found[2], "OF", end=found[3])
@@ -99,7 +99,7 @@ def with_column_renamed(text: str, old: str, new: str) -> str:
 
 
 def _head(reader: Reader) -> tuple[str, tuple[str, ...], int, int, int] | None:
-    """The names of the trigger and of its table; the indexes behind the first, of ON, and behind the second."""
+    """Return (trigger name, table name, index after the trigger, index of ON, index after the table), or None."""
     index = reader.find(0, "TRIGGER")
     if index is None:
         return None

@@ -1,8 +1,7 @@
-"""The names of DuckDB's types, taken apart.
+"""This module parses DuckDB type names.
 
-Promises: `parse_type` reads every name that DuckDB gives to a column, and the usual other spellings of scalar types; a
-name that it does not know is a type without parts, never an error.
-Leaves to others: how values of a type look on a wire.
+`parse_type` accepts every column type that DuckDB prints, and the common aliases of scalar types. An unknown name is a
+type without parts, not an error. Wire formats are handled elsewhere.
 """
 
 from __future__ import annotations
@@ -32,18 +31,20 @@ _OTHER_SPELLINGS = {
 _MAX_DEPTH = 100
 
 _REMEMBERED_CHARACTERS = 1000
-"""Longer names are parsed each time: who sends many must not fill the memory with them."""
+"""Longer names are not cached, so that a client cannot exhaust memory with them."""
 
 _One = TypeVar("_One")
 
 
 @dataclass(frozen=True, slots=True)
 class Type:
-    """A type. name: upper case, without parts; `LIST` for `T[]`, `ARRAY` for `T[3]`.
+    """A `Type` is a parsed type name.
 
-    parts: of a LIST or ARRAY its element; of a MAP key and value; of a STRUCT, TUPLE or UNION its members. names: of a
-    STRUCT's or UNION's members. numbers: precision and scale of a DECIMAL, as far as they are given; the length of an
-    ARRAY. texts: the values of an ENUM; the reference system of a GEOMETRY.
+    - `name` is the uppercase base name, with `LIST` for `T[]` and `ARRAY` for `T[3]`.
+    - `parts` has a LIST's or ARRAY's element, a MAP's key and value, or the members of a STRUCT, TUPLE or UNION.
+    - `names` has the member names of a STRUCT or UNION.
+    - `numbers` has a DECIMAL's precision and scale, if given, or an ARRAY's length.
+    - `texts` has an ENUM's labels or a GEOMETRY's reference system.
     """
 
     name: str
@@ -54,7 +55,7 @@ class Type:
 
 
 def parse_type(text: str) -> Type:
-    """The type of this name. Raises ProgrammingError (42601) for a text that is no name of a type."""
+    """Parse a type name. Raises ProgrammingError (42601) if it is malformed."""
     return _remembered(text) if len(text) <= _REMEMBERED_CHARACTERS else _Parser(text).parse()
 
 
@@ -119,7 +120,7 @@ class _Parser:
         return Type(name, texts=tuple(text.replace("''", "'") for kind, text in tokens if kind == "string"))
 
     def _list(self, one: Callable[[], _One]) -> list[_One]:
-        """What stands between the parenthesis that was read and its partner, parted by commas."""
+        """Parse comma-separated items through the closing parenthesis."""
         found = [one()]
         while self._takes(","):
             found.append(one())
@@ -143,7 +144,7 @@ class _Parser:
         return self._tokens[self._next - 1]
 
     def _peek(self) -> str | None:
-        """The next token; a text that stands in quotes is not taken for a sign."""
+        """Return the next token, tagging quoted text so that it cannot be mistaken for punctuation."""
         if self._next >= len(self._tokens):
             return None
         kind, text = self._tokens[self._next]

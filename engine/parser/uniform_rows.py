@@ -1,4 +1,4 @@
-"""Lists of VALUES whose rows are alike: what the first row asks of its parameters, the others ask of theirs."""
+"""This module removes VALUES rows that are shaped like the first, whose parameters need the same types."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from .reader import Reader
 
 
 def with_unlike_rows(sql: str) -> tuple[str, dict[int, int]]:
-    """A text with `$1`, `$2`, … without the rows that are like the first of their list.
+    """Remove the VALUES rows that are shaped like their list's first row from SQL with `$1`, `$2`, ….
 
-    And for each parameter of those, the number of the one that stands in its place in the first.
+    Also return a map from each removed parameter's number to its counterpart in the first row.
     """
     reader = Reader(sql)
     pieces: list[str] = []
@@ -31,7 +31,7 @@ def with_unlike_rows(sql: str) -> tuple[str, dict[int, int]]:
 
 
 def _rows(reader: Reader, opening: int) -> list[list[Lexeme]]:
-    """The lexemes of each row of the list that begins at this index."""
+    """Return the lexemes of each row in the list that starts at `opening`."""
     rows: list[list[Lexeme]] = []
     while reader.symbol(opening) == "(" and (closing := reader.closing(opening)) is not None:
         rows.append(reader.lexemes[opening : closing + 1])

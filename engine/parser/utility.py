@@ -15,12 +15,15 @@ from .names import name_at
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """This is a CALL. function: in lowercase. arguments: SQL by lowercase name; the last unnamed one has none."""
+    """This is a CALL of the lowercase `function`.
+
+    `arguments` maps lowercase names to SQL. The last positional argument has the empty name.
+    """
 
     function: str
     arguments: Mapping[str, str]
     query: str
-    """This query does the same."""
+    """This query is equivalent to the CALL."""
 
 
 def parse_call(sql: str) -> Call:
@@ -37,7 +40,7 @@ def parse_call(sql: str) -> Call:
 
 @dataclass(frozen=True, slots=True)
 class CommentOn:
-    """This is a COMMENT ON. owner: the object, or the relation that has the column."""
+    """This is a COMMENT ON. `owner` is the object or, for a column, its relation."""
 
     kind: str
     owner: tuple[str, ...]
@@ -66,7 +69,7 @@ def parse_comment(sql: str) -> CommentOn:
 class Transfer:
     """This is an EXPORT DATABASE, IMPORT DATABASE or COPY FROM DATABASE.
 
-    source, target: each a database or a directory; empty for the current database.
+    `source` and `target` each name a database or directory, and are empty for the current database.
     """
 
     source: str
@@ -78,7 +81,7 @@ class Transfer:
 
 
 def parse_transfer(sql: str) -> Transfer | None:
-    """Parse one of these statements."""
+    """Parse an EXPORT, IMPORT or COPY FROM DATABASE, or return None for an unrecognized form."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     if words[0] == "COPY":
@@ -96,10 +99,7 @@ def parse_transfer(sql: str) -> Transfer | None:
 
 
 def _options(lexemes: list[Lexeme], sql: str) -> tuple[str, str]:
-    """The format that the options of an EXPORT name, and the options as those of COPY … TO.
-
-    CSV has a header unless something else is said.
-    """
+    """Return an EXPORT's format, and its options in COPY … TO syntax. CSV has a header by default."""
     words = [lexeme.upper or lexeme.text.upper() for lexeme in lexemes]
     given = sql[lexemes[1].start : lexemes[-1].start] if len(lexemes) > 2 else "FORMAT csv"
     if "FORMAT" not in words and len(lexemes) > 2:

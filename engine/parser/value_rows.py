@@ -1,8 +1,8 @@
-"""This module reads the rows of `INSERT … VALUES` by patterns, for all who batch or skip them.
+"""This module reads the rows of `INSERT … VALUES` with regular expressions, for callers that batch or skip them.
 
-DuckDB takes many times as long to parse such a list, and memory of more than a hundred times the text. Promises: a list
-is read only if each literal means the same as its text cast to the column's type, and no number is out of range. So the
-types are few, and what is not certain is left to DuckDB.
+DuckDB parses such a list many times more slowly, using memory of over a hundred times the text's size. A list is
+accepted only if each literal equals its text cast to the column's type, and no number is out of range. Few types
+qualify, and all uncertain cases are left to DuckDB.
 """
 
 from __future__ import annotations
@@ -20,14 +20,15 @@ _BLANK = r"[ \t\r\n]*+"
 _VALUES = regex(rf"\bVALUES{_BLANK}(?=\()", re.IGNORECASE)
 _LONGEST_HEAD = 65_536
 LONG = 8_192
-"""Characters. Below it a parser is as fast."""
+"""Below this many characters, a real parser is just as fast."""
 _STRING = r"'([^']*+(?>''[^']*+)*+)'"
 _LITERALS = {
     "TINYINT": r"(-?(?:1[01][0-9]|[0-9]{1,2}))",
     "SMALLINT": r"(-?[0-2]?[0-9]{1,4})",
     "INTEGER": r"(-?(?:20[0-9]{8}|[01]?[0-9]{1,9}))",
     "BIGINT": r"(-?[0-9]{1,18})",
-    # Up to 15 digits there is one way to round. A negative zero is none as a number, and would be one as a text.
+    # Up to 15 digits round unambiguously. Negative zero is excluded: it loses its sign as a literal, but not when cast
+    # from text.
     "DOUBLE": r"((?:-(?=[0-9.]*[1-9]))?(?=[0-9.]{1,16}+(?![0-9.]))[0-9]++(?:\.[0-9]++)?)",
     "BOOLEAN": r"((?i:true|false))",
 }
@@ -36,12 +37,12 @@ _DECIMAL = regex(r"DECIMAL\(([0-9]+),([0-9]+)\)")
 
 _NAME = r'(?:[^\W\d]\w*+|"[^"]++")'
 _TEXT = r"'[^'\\]*+(?>''[^'\\]*+)*+'"
-"""Without a backslash, which could be that of bytes."""
+"""This matches a string without backslashes, which could be byte escapes."""
 _WORD = r"(?i:null|true|false)"
 
 
 def _insert_of(value: str, resolution: str = "") -> re.Pattern[str]:
-    """An INSERT up to the end of its rows of such values. Groups: what stands before them, and the first of them."""
+    """Build a pattern for an INSERT whose cells match `value`. It captures the head and the first row."""
     name = rf"{_NAME}(?:\.{_NAME}){{0,2}}+"
     columns = rf"(?>\({_BLANK}{_NAME}(?>{_BLANK},{_BLANK}{_NAME})*+{_BLANK}\){_BLANK})?+"
     row = rf"\({_BLANK}{value}(?>{_BLANK},{_BLANK}{value})*+{_BLANK}\)"
@@ -60,7 +61,7 @@ _OF_CONSTANTS = _insert_of(
 
 @dataclass(frozen=True, slots=True)
 class Listed:
-    """A list of rows. begin: the offset of the first. types: of its columns, as DuckDB names them."""
+    """This is a VALUES list that starts at offset `begin`, for columns of the given DuckDB `types`."""
 
     text: str
     begin: int
@@ -68,16 +69,16 @@ class Listed:
 
     @property
     def has_quotes(self) -> bool:
-        """Whether there are texts with doubled quotes, which `rows` leaves doubled."""
+        """Return whether the text has doubled quotes, which `rows` does not unescape."""
         return "''" in self.text
 
     def is_certain(self) -> bool:
-        """Whether nothing but rows of certain literals stands there."""
+        """Return whether the list consists only of literals that are safe to cast from text."""
         patterns = _patterns(self.types)
         return patterns is not None and patterns[1].fullmatch(self.text, self.begin) is not None
 
     def rows(self, count: int) -> Iterator[Sequence[tuple[str | None, ...]]]:
-        """The literals' texts, None for NULL, in pieces of so many rows. For a list that `is_certain`."""
+        """Yield batches of `count` rows of literal texts, with None for NULL. Requires `is_certain`."""
         patterns = _patterns(self.types)
         found = iter(()) if patterns is None else patterns[0].finditer(self.text, self.begin)
         while some := [row.groups() for row in islice(found, count)]:
@@ -96,9 +97,9 @@ def insert_head(text: str) -> tuple[str, InsertParts] | None:
 
 
 def with_first_row(text: str) -> str | None:
-    """A long INSERT of plain literals with the first of its rows alone; None for any other text.
+    """Reduce a long INSERT of plain literals to its first row, or return None for any other text.
 
-    Whatever does not depend on the values can be found out by it. Texts that could be arrays or bytes are not plain.
+    The result suffices for any analysis that ignores values. Strings that could be arrays or bytes are not plain.
     """
     if len(text) < LONG or "\\" in text or "{" in text:
         return None
@@ -109,14 +110,14 @@ def with_first_row(text: str) -> str | None:
 
 
 def without_rows(text: str) -> str:
-    """An INSERT with NULL in the place of its rows, if they are constants and parameters; else the text as it is."""
+    """Replace an INSERT's rows with `(NULL)` if they are constants and parameters. Other SQL is unchanged."""
     found = _OF_CONSTANTS.match(text)
     return text if found is None else f"{found[1]}(NULL){text[found.end() :]}"
 
 
 @lru_cache(maxsize=64)
 def _patterns(types: tuple[str, ...]) -> tuple[re.Pattern[str], re.Pattern[str]] | None:
-    """One row, and a whole list; None if there is a type whose literals are not certain."""
+    """Return the patterns for one row and for a whole list, or None if a type is unsupported."""
     literals = [_literal(type_) for type_ in types]
     if None in literals:
         return None
@@ -127,7 +128,7 @@ def _patterns(types: tuple[str, ...]) -> tuple[re.Pattern[str], re.Pattern[str]]
 
 
 def _literal(type_: str) -> str | None:
-    """The pattern of the literals of a column, whose text is its one group."""
+    """Return a pattern that captures the text of a type's literals, or None if the type is unsupported."""
     if type_ in _TEXTS:
         return _STRING
     decimal = _DECIMAL.fullmatch(type_)
@@ -145,7 +146,7 @@ _CELL = regex(
     rf"(?>::([a-z0-9 ]++))?+{_BLANK}(,|\){_BLANK}(?:,{_BLANK}\(|;?{_BLANK}\Z))",
     re.IGNORECASE,
 )
-"""A value, the type to which it is cast, and what parts it from the next one."""
+"""This captures a value, its optional cast, and the following separator."""
 
 
 _CLOCKS = ("now()", "current_timestamp")
@@ -153,9 +154,10 @@ _CLOCKS = ("now()", "current_timestamp")
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """head: the statement up to its rows. values, casts: by column, as they are written; a cast in small letters.
+    """`Rows` holds an INSERT's `head`, which is the text before its rows, and its cells by column.
 
-    clocks: the columns that have `now()` in every row. Their values are given as NULL.
+    `values` are as written, and `casts` are in lowercase. `clocks` are the columns with `now()` in every row, whose
+    values are given as NULL.
     """
 
     head: str
@@ -166,12 +168,12 @@ class Rows:
 
     @property
     def into(self) -> str:
-        """The statement up to VALUES."""
+        """Return the statement's text before VALUES."""
         return self.head.rstrip()[: -len("VALUES")]
 
     @property
     def are_parameters(self) -> bool:
-        """Whether there is one row, which consists of the parameters in their order."""
+        """Return whether there is a single row that consists of the parameters in order."""
         width = len(self.values)
         return self.values in ([["?"]] * width, [[f"${number + 1}"] for number in range(width)])
 

@@ -1,7 +1,7 @@
-"""A statement read word by word from its start: what the parsers of our own statements are written with.
+"""This module provides the token cursor on which the parsers of duckraft's own statements are built.
 
-Promises: what is not as expected is a ProgrammingError (42601) that names the word and its place, as PostgreSQL does.
-Leaves to others: statements whose middle is an expression; `reader.py` finds its way through those.
+Unexpected input raises ProgrammingError (42601) with the token and its position, as in PostgreSQL. Statements with
+embedded expressions use `reader.py` instead.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ from .names import name_at
 
 
 class Words:
-    """The lexemes of a statement without semicolons at its end, and which of them comes next.
+    """`Words` is a cursor over a statement's lexemes, without trailing semicolons.
 
-    usage: how the statement is written, for hints.
+    `usage` is the syntax summary shown in error hints.
     """
 
     def __init__(self, text: str, usage: str) -> None:
@@ -26,16 +26,16 @@ class Words:
 
     @property
     def at_end(self) -> bool:
-        """Whether every lexeme was taken."""
+        """Return whether all lexemes have been consumed."""
         return self.index >= len(self.lexemes)
 
     @property
     def next(self) -> Lexeme | None:
-        """The lexeme that comes next; None at the end."""
+        """Return the next lexeme without consuming it, or None at the end."""
         return None if self.at_end else self.lexemes[self.index]
 
     def take(self, *words: str) -> bool:
-        """Step over these words if just they come next; a symbol counts as a word."""
+        """Consume a sequence of words or symbols if it comes next, and return whether it did."""
         ahead = self.lexemes[self.index : self.index + len(words)]
         if [lexeme.upper or lexeme.text for lexeme in ahead] != list(words):
             return False
@@ -43,17 +43,17 @@ class Words:
         return True
 
     def take_one(self, *words: str) -> str | None:
-        """Step over the next word if it is one of these, and return it."""
+        """Consume and return the next word if it is one of `words`, otherwise return None."""
         return next((word for word in words if self.take(word)), None)
 
     def expect(self, *words: str) -> None:
-        """Step over these words. Raises ProgrammingError at the first that is another."""
+        """Consume a sequence of words. Raises ProgrammingError at the first mismatch."""
         for word in words:
             if not self.take(word):
                 raise self.error(word)
 
     def name(self) -> str:
-        """Step over one name without qualifiers. Raises ProgrammingError."""
+        """Consume an unqualified name. Raises ProgrammingError."""
         lexeme = self.next
         if lexeme is None or lexeme.kind not in (Kind.WORD, Kind.QUOTED):
             raise self.error("a name")
@@ -61,7 +61,7 @@ class Words:
         return lexeme.identifier
 
     def qualified_name(self) -> tuple[str, ...]:
-        """Step over a name with its qualifiers. Raises ProgrammingError."""
+        """Consume a possibly qualified name. Raises ProgrammingError."""
         found = name_at(self.lexemes, self.index)
         if found is None:
             raise self.error("a name")
@@ -69,7 +69,7 @@ class Words:
         return found[0]
 
     def names(self) -> tuple[str, ...]:
-        """Step over a list such as `(a, "b")`. Raises ProgrammingError."""
+        """Consume a list such as `(a, "b")`. Raises ProgrammingError."""
         self.expect("(")
         names = [self.name()]
         while self.take(","):
@@ -78,7 +78,7 @@ class Words:
         return tuple(names)
 
     def string(self) -> str:
-        """Step over a string between single quotes. Raises ProgrammingError."""
+        """Consume a single-quoted string. Raises ProgrammingError."""
         lexeme = self.next
         if lexeme is None or lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
             raise self.error()
@@ -86,7 +86,7 @@ class Words:
         return lexeme.value
 
     def value(self) -> str:
-        """Step over a string, a number or a word, as settings take them. Raises ProgrammingError."""
+        """Consume a setting value: a string, number or word. Raises ProgrammingError."""
         lexeme = self.next
         if lexeme is not None and lexeme.kind in (Kind.WORD, Kind.NUMBER):
             self.index += 1
@@ -94,19 +94,19 @@ class Words:
         return self.string()
 
     def finish(self) -> None:
-        """Raise ProgrammingError unless everything was taken."""
+        """Raise ProgrammingError unless all lexemes have been consumed."""
         if not self.at_end:
             raise self.error()
 
     @property
     def position(self) -> int:
-        """Where the next lexeme stands, from 1; at the end, where the last one does."""
+        """Return the 1-based position of the next lexeme or, at the end, of the last one."""
         if not self.lexemes:
             return 1
         return self.lexemes[min(self.index, len(self.lexemes) - 1)].start + 1
 
     def error(self, _wanted: str = "", /) -> ProgrammingError:
-        """Return the error for the next lexeme. The usage takes the place of what was wanted there."""
+        """Return a syntax error at the next lexeme. It shows the usage instead of the expected token."""
         lexeme = self.next
         where = "at end of input" if lexeme is None else f'at or near "{lexeme.text}"'
         return ProgrammingError(

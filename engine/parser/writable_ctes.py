@@ -1,7 +1,4 @@
-"""Changes inside a WITH, found by their lexemes.
-
-Leaves to others: whether DuckDB would take the statement.
-"""
+"""This module finds data-modifying CTEs by their lexemes, without validating the statement."""
 
 from __future__ import annotations
 
@@ -23,10 +20,10 @@ _CHANGE = re.compile(r"\b(?:INSERT|UPDATE|DELETE|TRUNCATE)\b", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class CommonTable:
-    """A common table expression.
+    """A `CommonTable` is a CTE whose body, without parentheses, spans `start` to `end`.
 
-    start, end: the span of its change or query, without its parentheses. before: the common table expressions that it
-    sees, as they stand behind WITH. is_at_top: whether it belongs to the statement itself, not to one inside of it.
+    `before` is the SQL of the preceding CTEs, which it can see. `is_at_top` means that it belongs to the top-level
+    statement.
     """
 
     start: int
@@ -36,7 +33,7 @@ class CommonTable:
 
 
 def changes_within(text: str) -> list[CommonTable]:
-    """Those of a statement that are changes, in order."""
+    """Return a statement's data-modifying CTEs in order."""
     first = _WITH.search(text)
     if first is None or not _CHANGE.search(text, first.end()):
         return []
@@ -59,9 +56,10 @@ def changes_within(text: str) -> list[CommonTable]:
 
 
 def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
-    """The queries before a change in its WITH that are computed once, at their place.
+    """Return the CTEs before a write that must be evaluated once, at their position in the WITH.
 
-    They say MATERIALIZED, or are read several times. Others are computed where they are read, as in DuckDB.
+    These are declared MATERIALIZED or referenced several times. The rest are evaluated where they are used, as in
+    DuckDB.
     """
     reader = Reader(text)
     opening = next(at for at, lexeme in enumerate(reader.lexemes) if lexeme.end == change.start)
@@ -81,7 +79,7 @@ def shared_before(text: str, change: CommonTable) -> list[CommonTable]:
 
 
 def _readers(reader: Reader, name: str, start: int) -> int:
-    """How often a name stands as that of a relation, from an index on; rather too often."""
+    """Count the uses of a name as a relation from `start` on. The count may be too high."""
     return sum(
         reader.lexemes[at].identifier.lower() == name.lower()
         and reader.symbol(at + 1) != "."
@@ -91,7 +89,7 @@ def _readers(reader: Reader, name: str, start: int) -> int:
 
 
 def with_common(expressions: str, statement: str) -> str:
-    """A statement that sees these common table expressions, too; its own come behind them."""
+    """Prepend CTEs to a statement, before any of its own."""
     if not expressions:
         return statement
     reader = Reader(statement)
@@ -102,7 +100,7 @@ def with_common(expressions: str, statement: str) -> str:
 
 
 def as_queries(text: str) -> str:
-    """The statement with a query of the same columns in the place of each change in its WITH, to be bound."""
+    """Replace each data-modifying CTE with a query of the same columns, so that the statement can be bound."""
     for one in reversed([one for one in changes_within(text) if one.is_at_top]):
         change = text[one.start : one.end]
         reader, parts, name = Reader(change), parse_change(change), name_of_target(change)
@@ -118,7 +116,7 @@ def as_queries(text: str) -> str:
 
 
 def common_names(statement: str) -> set[str]:
-    """The names of the common table expressions with which a change begins, in lower case."""
+    """Return the lowercase names of a write's leading CTEs."""
     reader = Reader(statement)
     if reader.word(0) != "WITH":
         return set()
@@ -139,7 +137,7 @@ def _is_change(reader: Reader, opening: int, closing: int) -> bool:
 
 
 def _with_of(reader: Reader, opening: int) -> int | None:
-    """The index of the WITH to which the parenthesis belongs."""
+    """Return the index of the WITH that owns the parenthesis at `opening`, or None."""
     for at in range(opening, -1, -1):
         if reader.depths[at] < reader.depths[opening]:
             break
@@ -153,7 +151,7 @@ def _is_between(reader: Reader, at: int, head: int) -> bool:
 
 
 def _is_at_top(reader: Reader, head: int) -> bool:
-    """Whether a WITH begins the statement, or the query of a COPY or CREATE TABLE."""
+    """Return whether a WITH begins the statement, or the query of a COPY or CREATE TABLE."""
     before = [reader.word(at) for at in range(head) if reader.symbol(at) != "("]
     is_made = before[:1] == ["CREATE"] and "TABLE" in before[1:5] and before[-1] == "AS"
     return before in ([], ["COPY"]) or (is_made and "WITH" not in before)

@@ -1,6 +1,6 @@
-"""The grouping of a block: what it groups by, which aggregates it has, and whether each group is on one shard.
+"""This module finds a block's grouping keys and aggregates, and whether each group is confined to one shard.
 
-Leaves to others: how an aggregate is merged from parts (`mergeable.py`).
+`mergeable.py` merges partial aggregates.
 """
 
 from __future__ import annotations
@@ -18,19 +18,19 @@ from .mergeable import needs_rows, plain_call
 
 @dataclass(frozen=True, slots=True)
 class Grouping:
-    """A block's GROUP BY and aggregates. groups, aggregates: distinct expressions in order of appearance."""
+    """A `Grouping` holds a block's distinct GROUP BY expressions and aggregates, in order of appearance."""
 
     groups: tuple[exp.Expr, ...]
     aggregates: tuple[exp.Expr, ...]
 
     @property
     def is_aggregated(self) -> bool:
-        """Whether the block makes one row of many."""
+        """Return whether the block groups or aggregates."""
         return bool(self.groups or self.aggregates)
 
 
 def grouping_of(block: Block, binder: Binder) -> Grouping | str:
-    """The grouping of a block, or the reason why it cannot be done in two steps."""
+    """Return a block's grouping, or the reason why two-phase aggregation is impossible."""
     select = block.select
     group = select.args.get("group")
     if group is not None and any(
@@ -64,7 +64,7 @@ def grouping_of(block: Block, binder: Binder) -> Grouping | str:
 
 
 def _aggregates_from_within(part: exp.Expr, block: Block, binder: Binder) -> bool:
-    """Whether a subquery may have an aggregate of outer columns alone, which SQL counts among the outer query's."""
+    """Return whether a subquery may aggregate only outer columns, which SQL assigns to the outer query."""
     for subquery in part.find_all(exp.Select):
         own = [ref for ref in block.refs if ref.scope is subquery]
         found: list[exp.Expr] = []
@@ -82,7 +82,7 @@ def _aggregates_from_within(part: exp.Expr, block: Block, binder: Binder) -> boo
 
 
 def _collect_aggregates(node: exp.Expr, binder: Binder, found: list[exp.Expr]) -> None:
-    """Add the aggregates of this query level, outermost first; those of subqueries are their own business."""
+    """Append this query level's outermost aggregates to `found`, skipping subqueries."""
     if isinstance(node, (exp.Subquery, exp.Select)):
         return
     if is_aggregate(node, binder):
@@ -96,7 +96,7 @@ def _collect_aggregates(node: exp.Expr, binder: Binder, found: list[exp.Expr]) -
 
 
 def is_aggregate(node: exp.Expr, binder: Binder) -> bool:
-    """Whether a node is a call of an aggregate function, its FILTER included."""
+    """Return whether a node is an aggregate call, possibly wrapped in FILTER."""
     if isinstance(node, (exp.Filter, exp.WithinGroup, exp.IgnoreNulls, exp.AggFunc)):
         return True
     if isinstance(node, exp.Func):
@@ -107,13 +107,13 @@ def is_aggregate(node: exp.Expr, binder: Binder) -> bool:
 
 
 def _group_expression(item: exp.Expr, block: Block) -> exp.Expr:
-    """What an item of GROUP BY stands for: a position, the alias of a result column, or itself."""
+    """Resolve a GROUP BY item, which may be an ordinal or an output alias, to its expression."""
     projections = block.select.expressions
     if isinstance(item, exp.Literal) and item.is_int:
         position = int(str(item.this))
         if 1 <= position <= len(projections):
             return _unaliased(projections[position - 1])
-    # A column of a table comes before an alias of the same name.
+    # A table column takes precedence over an alias of the same name.
     is_name = isinstance(item, exp.Column) and not item.table
     if is_name and not any(has_column(ref, item.name) for ref in block.own_refs):
         for projection in projections:
@@ -128,7 +128,7 @@ def _unaliased(projection: exp.Expr) -> exp.Expr:
 
 
 def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
-    """Where running a statement shows how many groups, or else rows, one of its blocks has; None if nowhere."""
+    """Return where execution reveals a block's actual number of groups or rows, or None if it does not."""
     parts = {name for name, part in select.args.items() if part}
     if select.parent is not None or parts & {"distinct", "qualify"} or select.find(exp.Explode, exp.Unnest):
         return None
@@ -138,12 +138,12 @@ def counted_in(select: exp.Select, grouping: Grouping) -> Counted | None:
 
 
 def not_mergeable(grouping: Grouping) -> str | None:
-    """Why the aggregates cannot be merged from parts, if so."""
+    """Return why the aggregates cannot be merged from partial results, or None if they can."""
     return next((reason for aggregate in grouping.aggregates if (reason := needs_rows(aggregate))), None)
 
 
 def groups_stay_apart(block: Block, grouping: Grouping) -> TableRef | None:
-    """A table that must be there and whose whole shard key is grouped by: then no group has rows on two shards."""
+    """Return an anchor table whose whole shard key is grouped by, so that no group spans shards; or None."""
     grouped = {
         (column.table.lower(), column.name.lower())
         for column in grouping.groups

@@ -1,9 +1,7 @@
-"""A parsed statement and the tables in it: where each is named, in which scope, under which alias.
+"""This module parses a statement and finds its table references, with their spans, scopes and aliases.
 
-Promises: a table reference found here is one that DuckDB would resolve to that table of the catalog; what else the
-statement reads (views, files, table functions, common table expressions) is told apart. Offsets are those of the text
-that was parsed.
-Leaves to others: which shards each reference needs (`route.py`).
+DuckDB would resolve each reference to the same catalog table. Views, files, table functions and CTEs are distinguished
+from tables. Offsets refer to the parsed text. `route.py` selects the shards for each reference.
 """
 
 from __future__ import annotations
@@ -23,15 +21,15 @@ _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORE
 _FROM_END = re.compile(r"\[-\d")
 
 REF = "duckraft_ref"
-"""The key in a table node's `meta` under which its number among the references is kept."""
+"""This key in a table node's `meta` holds its index in `Analysis.refs`."""
 
 
 @dataclass(slots=True, eq=False)
 class TableRef:
-    """One mention of a sharded or reference table.
+    """A `TableRef` is one reference to a sharded or reference table.
 
-    scope: the SELECT (or DML statement) whose FROM names it. name: what qualifies its columns there.
-    start, end: the span of its name in the text, schema included. has_alias: whether an alias follows.
+    `scope` is the SELECT or DML statement whose FROM names it, and `name` qualifies its columns there. `start` and
+    `end` span its name, including the schema.
     """
 
     node: exp.Table
@@ -42,7 +40,7 @@ class TableRef:
     end: int
     has_alias: bool
     column_names: frozenset[str] = field(init=False)
-    """Those of its table, in lower case."""
+    """These are the table's column names in lowercase."""
 
     def __post_init__(self) -> None:
         self.column_names = frozenset(column.name.lower() for column in self.table.columns)
@@ -50,7 +48,7 @@ class TableRef:
 
 @dataclass(slots=True, eq=False)
 class Analysis:
-    """A parsed statement. others: names of relations that are neither tables of the catalog nor CTEs."""
+    """An `Analysis` is a parsed statement. `others` names the relations that are neither catalog tables nor CTEs."""
 
     text: str
     root: exp.Expr
@@ -59,39 +57,42 @@ class Analysis:
     by_scope: dict[int, list[TableRef]] = field(default_factory=dict)
 
     def uses_row_numbers(self) -> bool:
-        """Whether it names the pseudo-column `rowid`, which on a shard numbers the rows of that shard alone."""
+        """Return whether the statement uses the pseudo-column `rowid`, which is local to each shard."""
         return any(
             column.name.lower() == "rowid" and not any("rowid" in ref.column_names for ref in self.refs)
             for column in self.root.find_all(exp.Column)
         )
 
     def tells_its_database(self) -> bool:
-        """Whether the answer has the name of the database that it runs in, which is another one on a shard.
+        """Return whether the result may contain the current database's name, which differs on a shard.
 
-        `f(*COLUMNS(*))` names its result after the full names of the columns.
+        `f(*COLUMNS(*))` names its result after the qualified column names.
         """
         spreads = any(columns.args.get("unpack") for columns in self.root.find_all(exp.Columns))
         return spreads or _DATABASE_NAME.search(self.text) is not None
 
     def refs_of(self, scope: exp.Expr) -> list[TableRef]:
-        """The references whose FROM is that of `scope`."""
+        """Return the references in the FROM clause of `scope`."""
         return self.by_scope.get(id(scope), [])
 
 
 _LONGEST_TEXT = 65_536
-"""Characters. Above it parsing alone would take longer than DuckDB takes for the whole statement."""
+"""Above this many characters, parsing alone would take longer than DuckDB needs for the whole statement."""
 _SHORT_TEXT = 400
 _MOST_LEXEMES = 6_000
 _MOST_NODES = 1_500
 _DEEPEST = 150
-"""What a parsed statement may have. Larger ones come from programs that write long lists and chains of conditions; what
-planning costs for each node is more than it can save there, and what nests deeper could exhaust Python's stack."""
+"""These limit the size of a parsed statement.
+
+Larger statements are generated lists and condition chains, where planning costs more than it saves. Deeper ones could
+exhaust Python's stack.
+"""
 
 
 def analyse(text: str, catalog: Catalog, *, must: bool = False) -> Analysis | None:
-    """Parse `text`; None if sqlglot cannot, if a table's place in the text is not certain, or if it is too large.
+    """Parse `text`. Return None if sqlglot fails, a table's span is uncertain, or the statement is too large.
 
-    must: DuckDB cannot run the text over views, so it may take longer.
+    `must` lifts the size limits, for SQL that DuckDB cannot run over the views.
     """
     is_long = len(text) > _LONGEST_TEXT or (
         len(text) > _SHORT_TEXT and len(significant(text)) > _MOST_LEXEMES
@@ -111,10 +112,10 @@ def analyse(text: str, catalog: Catalog, *, must: bool = False) -> Analysis | No
 
 
 def _is_misread(text: str, root: exp.Expr) -> bool:
-    """Whether there is something in a statement that planning would take for something else.
+    """Return whether a statement has a construct that planning would misinterpret.
 
-    `#2` is the second column of all that a FROM gives, of which a plan may leave some out. The last element of a JSON
-    array, `$[-1]`, is equal to the last but one for sqlglot, which compares hashes: those of -1 and -2 are the same.
+    `#2` is the second of all FROM columns, some of which a plan may drop. sqlglot treats the JSON paths `$[-1]` and
+    `$[-2]` as equal, because it compares hashes, and -1 and -2 have the same hash.
     """
     return ("#" in text and root.find(exp.PositionalColumn) is not None) or (
         _FROM_END.search(text) is not None and root.find(exp.JSONPathSubscript) is not None
@@ -122,7 +123,7 @@ def _is_misread(text: str, root: exp.Expr) -> bool:
 
 
 def _is_too_large(root: exp.Expr, *, must: bool) -> bool:
-    """Whether a parsed statement has too many nodes, or nests too deep, to be planned with."""
+    """Return whether a syntax tree is too large or too deep to plan."""
     level, count, depth = [root], 0, 0
     while level:
         count += len(level)
@@ -134,7 +135,7 @@ def _is_too_large(root: exp.Expr, *, must: bool) -> bool:
 
 
 def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
-    """Sort one table node into the analysis; False if its place in the text is not certain."""
+    """Add a table node to the analysis. Return False if its span or columns are uncertain."""
     name, schema = node.name, node.db
     if not isinstance(node.this, exp.Identifier):
         analysis.others.append(node.this.sql(dialect=DIALECT) if node.this else name)
@@ -147,14 +148,14 @@ def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
         return True
     alias = node.args.get("alias")
     if alias is not None and alias.args.get("columns"):
-        # The columns get other names there; no condition could be told to be about ours.
+        # The alias renames the columns, so conditions could not be matched to them.
         return False
     first = node.args.get("db") or node.this
     start, end = first.meta.get("start"), node.this.meta.get("end")
     if start is None or end is None or not _names(analysis.text[start : end + 1], schema, name):
         return False
     reference = TableRef(node, table, _scope_of(node), node.alias or name, start, end + 1, bool(node.alias))
-    # A copy of a node keeps its `meta`: that is how the tables of a copied or rebuilt expression are found again.
+    # Copies keep `meta`, which identifies the tables in a copied or rebuilt expression.
     node.meta[REF] = len(analysis.refs)
     analysis.refs.append(reference)
     analysis.by_scope.setdefault(id(reference.scope), []).append(reference)
@@ -162,9 +163,10 @@ def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
 
 
 def _scope_of(node: exp.Table) -> exp.Expr:
-    """The statement whose FROM names the table, or whose target it is.
+    """Return the statement that has a table in its FROM clause or as its target.
 
-    A table inside a parenthesis, a PIVOT or the like has that as its scope: conditions outside see other columns.
+    A table inside parentheses, a PIVOT or similar has that node as its scope, because outer conditions see different
+    columns.
     """
     parent = node.parent or node
     if isinstance(parent, (exp.From, exp.Join)) and isinstance(parent.parent, (exp.Select, exp.Update)):
@@ -176,14 +178,14 @@ def _scope_of(node: exp.Table) -> exp.Expr:
 
 
 def _names(span: str, schema: str, name: str) -> bool:
-    """Whether this piece of text is the (possibly quoted) name that the node says."""
+    """Return whether `span` spells the given, possibly quoted, table name."""
     folded = span.replace('"', "").replace(" ", "").lower()
     wanted = (f"{schema}.{name}" if schema else name).replace('"', "").replace(" ", "").lower()
     return folded == wanted
 
 
 def _is_common_table(node: exp.Expr, name: str) -> bool:
-    """Whether a common table expression of this name is in sight of `node`."""
+    """Return whether a CTE of this name is in scope at `node`."""
     ancestor: exp.Expr | None = node
     while ancestor is not None:
         inside = ancestor
@@ -192,7 +194,7 @@ def _is_common_table(node: exp.Expr, name: str) -> bool:
             return False
         with_clause = ancestor.args.get("with_")
         if isinstance(ancestor, exp.With):
-            # Inside a CTE, the earlier ones are in sight; all are, and itself too, if the WITH is recursive.
+            # A CTE sees the earlier CTEs, and also itself if the WITH is recursive.
             for cte in ancestor.expressions:
                 if cte is inside:
                     if ancestor.args.get("recursive") and cte.alias.lower() == name.lower():
@@ -210,7 +212,7 @@ def _is_common_table(node: exp.Expr, name: str) -> bool:
 
 
 def conjuncts(condition: exp.Expr | None) -> list[exp.Expr]:
-    """The parts of a condition that must all hold."""
+    """Split a condition at its ANDs."""
     if condition is None:
         return []
     condition = condition.unnest()
@@ -220,14 +222,14 @@ def conjuncts(condition: exp.Expr | None) -> list[exp.Expr]:
 
 
 def receivers(root: exp.Expr) -> Iterator[str]:
-    """The names that stand before a function as in `x.f()`, in lower case: columns, whole rows, or schemas."""
+    """Yield the lowercase names before calls like `x.f()`, which may be columns, rows or schemas."""
     for dot in root.find_all(exp.Dot):
         if isinstance(dot.expression, exp.Func):
             yield from (name.name.lower() for name in dot.this.find_all(exp.Identifier))
 
 
 def is_sorted_behind(select: exp.Expr) -> bool:
-    """Whether an ORDER BY stands behind parentheses around a SELECT. DuckDB takes it for that SELECT's own."""
+    """Return whether ORDER BY follows a parenthesized SELECT. DuckDB treats it as that SELECT's own."""
     around = select.parent
     while isinstance(around, exp.Subquery) and around.args.get("order") is None:
         around = around.parent
@@ -235,7 +237,7 @@ def is_sorted_behind(select: exp.Expr) -> bool:
 
 
 def source_count(scope: exp.Expr) -> int:
-    """How many relations a SELECT reads in its own FROM; for UPDATE and DELETE the target is one."""
+    """Count the relations in a statement's own FROM clause, including the target of UPDATE or DELETE."""
     from_clause = scope.args.get("from_")
     count = (1 if from_clause is not None else 0) + len(scope.args.get("joins") or [])
     if isinstance(scope, (exp.Update, exp.Delete)):
@@ -244,7 +246,7 @@ def source_count(scope: exp.Expr) -> int:
 
 
 def resolve(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef | None:
-    """The table reference of `scope` that a column belongs to, or None if that is another's or not certain."""
+    """Return the reference in `scope` that owns a column, or None if none certainly does."""
     if column.args.get("db") is not None:
         return None
     refs = analysis.refs_of(scope)
@@ -264,5 +266,5 @@ INTEGERS = frozenset(
 
 
 def type_of(ref: TableRef, column: str) -> str:
-    """The DuckDB type of a column of a reference; empty if it has none of this name."""
+    """Return the DuckDB type of a reference's column, or an empty string if there is no such column."""
     return next((known.type for known in ref.table.columns if known.name.lower() == column.lower()), "")

@@ -1,9 +1,7 @@
-"""Which node of a cluster reads which shards for a query, where each of them could read all.
+"""These pure functions assign a query's shards to cluster nodes, any of which could read all shards.
 
-Promises: plain functions of their arguments. Every shard is dealt to one node; a node that can do half as much as
-another is dealt half as much.
-Leaves to others: which nodes can read now (`duckraft.proxy.node.reading`), whether others than the asked one should at
-all (`spreading.py`).
+Each shard goes to exactly one node, and a node with half the capacity gets half the shards.
+`duckraft.proxy.node.reading` finds the available nodes, and `spreading.py` decides whether to use remote nodes at all.
 """
 
 from __future__ import annotations
@@ -16,8 +14,10 @@ from ..settings import Balancer
 
 @dataclass(frozen=True, slots=True)
 class Reader:
-    """A node that can read. host: the machine on which it runs, as the others reach it. zone: where that stands.
-    threads: of its DuckDB. running: statements that run there. health: from 1 to 100.
+    """A `Reader` is a node that can serve scans.
+
+    `host` is its address as other nodes reach it. `threads` is its DuckDB thread count, `running` its number of active
+    statements, and `health` a score from 1 to 100.
     """
 
     number: int
@@ -32,41 +32,42 @@ class Reader:
 def deal(
     balancer: Balancer, shards: Sequence[int], readers: Sequence[Reader], turn: int = 0
 ) -> dict[int, Reader]:
-    """The reader of each shard. readers: the asked node first. turn: a number that grows with each query, for those who
-    take turns.
+    """Assign a reader to each shard.
+
+    `readers` starts with the coordinating node. `turn` increases with each query, for round robin.
     """
     return _BALANCERS[balancer](shards, readers, turn)
 
 
 def round_robin(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
-    """One after the other, each query going on where the one before has ended."""
+    """Assign shards in rotation, starting at the offset `turn`."""
     return {shard: readers[(turn + at) % len(readers)] for at, shard in enumerate(shards)}
 
 
 def weighted(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """As many for each as it has threads."""
+    """Assign shards in proportion to each reader's threads."""
     return _shared_out(shards, readers, lambda reader, dealt: (dealt + 1) / reader.threads)
 
 
 def least_connections(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """Each to the one that has the least to do."""
+    """Assign each shard to the least busy reader."""
     return _shared_out(shards, readers, lambda reader, dealt: reader.running + dealt)
 
 
 def health_score(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
-    """More for those that are well."""
+    """Assign shards in proportion to each reader's health score."""
     return _shared_out(shards, readers, lambda reader, dealt: (dealt + 1) / reader.health)
 
 
 def nearest_zone(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
-    """As many for each as it has threads, but none for other zones than that of the asked node."""
+    """Assign shards like `weighted`, but only within the coordinating node's zone."""
     return weighted(shards, [reader for reader in readers if reader.zone == readers[0].zone], turn)
 
 
 def _shared_out(
     shards: Sequence[int], readers: Sequence[Reader], burden: Callable[[Reader, int], float]
 ) -> dict[int, Reader]:
-    """Each shard to the reader with the least burden then; the first of several. burden: given what it was dealt."""
+    """Assign each shard to the first reader with the lowest `burden`, given its shard count so far."""
     dealt = dict.fromkeys(readers, 0)
     found = {}
     for shard in shards:

@@ -1,4 +1,4 @@
-"""What the planner asks DuckDB, without opening a connection of its own."""
+"""This interface lets the planner consult DuckDB without opening a connection."""
 
 from __future__ import annotations
 
@@ -13,9 +13,10 @@ from .estimates import Counted
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """What is known of a function name. kind: `scalar`, `aggregate`, `macro`, `table`, `table_macro` or `pragma`.
+    """A `Function` describes a function name.
 
-    consistent: two calls with the same arguments give the same value.
+    `kind` is `scalar`, `aggregate`, `macro`, `table`, `table_macro` or `pragma`. `consistent` means that equal
+    arguments give equal results.
     """
 
     kind: str
@@ -23,31 +24,31 @@ class Function:
 
 
 class Binder(Protocol):
-    """DuckDB as the gateway has it: every table of the catalog is there under its own name."""
+    """A `Binder` queries the gateway's DuckDB instance, where every catalog table has its user-visible name."""
 
     def describe(self, sql: str) -> tuple[Column, ...] | None:
-        """Names and types of a query's result; None for a query that does not bind."""
+        """Return a query's result columns, or None if it does not bind."""
         ...
 
     def functions(self) -> Mapping[str, Function]:
-        """All functions by name in lower case."""
+        """Return all functions by lowercase name."""
         ...
 
     def same_meaning(self, one: str, other: str) -> bool:
-        """Whether DuckDB's own parser reads two texts as the same statement. False if it cannot say."""
+        """Return whether DuckDB parses two texts to the same statement, or False if that is unknown."""
         ...
 
     def is_collated(self, table: Table, /) -> bool:
-        """Whether a column of the table has a collation."""
+        """Return whether any column of a table has a collation."""
         ...
 
     def counts(self, sql: str) -> tuple[int, ...] | None:
-        """The one row of a query that counts a few rows, for an estimate; None if it fails."""
+        """Run a small counting query for an estimate, and return its single row, or None on failure."""
         ...
 
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
-        """About how many rows a query gives; None if DuckDB cannot say.
+        """Estimate a query's row count, or return None if DuckDB cannot.
 
-        counted: where running the statement shows how many there are, if it does: the answer learns from that.
+        `counted` says where execution reveals the actual count, which enables cardinality feedback.
         """
         ...

@@ -1,8 +1,8 @@
-"""Which SELECT can run on each shard by itself, and its text with slots for the tables.
+"""This module finds the SELECTs that each shard can run independently, and renders them with table slots.
 
-A *block* is a SELECT whose FROM joins tables only, such that the join of the whole tables is the union of the joins of
-each shard's part: its sharded tables are aligned (`colocation.py`), and reference tables
-are never on the side of an outer join that would repeat their rows once per shard.
+A *block* is a SELECT that joins only tables, such that the full join equals the union of the per-shard joins. Its
+sharded tables are aligned (`colocation.py`), and no reference table is on a side of an outer join that would repeat its
+rows once per shard.
 """
 
 from __future__ import annotations
@@ -26,9 +26,9 @@ _SLOT = re.compile(r'"?__duckraft_slot_(\d+)"?')
 SELECT_PARTS = frozenset(
     {"expressions", "from_", "joins", "where", "group", "having", "order", "limit", "offset", "distinct"}
 )
-"""The parts of a SELECT that are understood here, as sqlglot names them.
+"""These are sqlglot's names for the SELECT clauses that a block may have.
 
-Whatever else it may carry changes which rows it sees or returns in a way that parts cannot do for the whole.
+Any other clause affects the rows in a way that cannot be computed per shard.
 """
 
 _PLAIN_TABLE = frozenset({"this", "db", "alias"})
@@ -36,9 +36,10 @@ _PLAIN_TABLE = frozenset({"this", "db", "alias"})
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A SELECT that can run on each shard by itself.
+    """A `Block` is a SELECT that each shard can run independently.
 
-    refs: every reference in it, subqueries included. anchors: sharded tables whose rows must be there for a result.
+    `refs` includes the references in subqueries. `anchors` are the sharded tables that every result row needs a row
+    from.
     """
 
     analysis: Analysis
@@ -49,12 +50,12 @@ class Block:
 
     @property
     def own_refs(self) -> list[TableRef]:
-        """The references of its own FROM."""
+        """Return the references in the block's own FROM clause."""
         return [ref for ref in self.refs if ref.scope is self.select]
 
 
 def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
-    """The block that a SELECT of a query is, or the reason why it is none."""
+    """Return a SELECT as a block, or the reason why it is not one."""
     analysis, routes = query.analysis, query.routes
     if not isinstance(select, exp.Select):
         return "a set operation is merged at the gateway"
@@ -69,7 +70,8 @@ def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
         return "it reads relations that are not tables"
     own = [ref for ref in refs if ref.scope is select]
     if own and select.args.get("from_") is None:
-        return "it has a join without a FROM clause"  # As sqlglot reads `SELECT 1 x JOIN t`, which DuckDB refuses.
+        # sqlglot parses `SELECT 1 x JOIN t` this way, though DuckDB rejects it.
+        return "it has a join without a FROM clause"
     sources = (
         [select.args["from_"].this, *(join.this for join in select.args.get("joins") or [])] if own else []
     )
@@ -89,7 +91,7 @@ def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
 
 
 def _join_trouble(select: exp.Select, own: list[TableRef]) -> str | None:
-    """Why the join of the parts would not be the part of the join, if so."""
+    """Return why the joins cannot run per shard, or None if they can."""
     spread = {id(ref.node): not ref.table.is_reference for ref in own}
     left_sharded = spread[id(select.args["from_"].this)]
     for join in select.args.get("joins") or []:
@@ -109,7 +111,7 @@ def _join_trouble(select: exp.Select, own: list[TableRef]) -> str | None:
 
 
 def function_trouble(select: exp.Select, binder: Binder) -> str | None:
-    """Volatile functions, macros and functions we do not know stay at the gateway."""
+    """Return why a window, macro, volatile or unknown function prevents pushdown, or None."""
     for node in select.find_all(exp.Func, exp.Window):
         if isinstance(node, exp.Window):
             return "a window function needs all rows in one place"
@@ -128,7 +130,7 @@ _CALL = re.compile(r"^([A-Za-z_]\w*)\(")
 
 
 def function_name(node: exp.Expr) -> str | None:
-    """The name under which DuckDB knows a function call, in lower case; None for operators such as CASE and CAST."""
+    """Return a call's lowercase DuckDB function name, or None for operators such as CASE and CAST."""
     if isinstance(node, exp.Anonymous):
         return str(node.this).lower()
     if isinstance(node, (exp.Cast, exp.Case, exp.And, exp.Or, exp.If)):
@@ -142,7 +144,7 @@ def _shards(
 ) -> tuple[tuple[TableRef, ...], tuple[int, ...]]:
     """Return the sharded tables whose rows a result needs, and the shards on which all of them have rows."""
     sharded = [ref for ref in own if not ref.table.is_reference]
-    # A row that an ANTI JOIN does not find is as good as one: its table requires nothing.
+    # An ANTI JOIN produces rows without a match, so its table is not required.
     anti = {id(join.this) for join in select.args.get("joins") or [] if join.kind.upper() == "ANTI"}
     required = [ref for ref in sharded if id(ref.node) not in anti and not null_supplying(ref, select)]
     if not required:
@@ -152,7 +154,7 @@ def _shards(
 
 
 def render(expression: exp.Expr, block: Block) -> tuple[Piece, ...]:
-    """SQL text of an expression of a block, each table in it a slot that keeps the name it has in the statement."""
+    """Render a block's expression as SQL in which each table is a slot, aliased to its original name."""
     refs = block.analysis.refs
 
     def slotted(node: exp.Expr) -> exp.Expr:

@@ -1,9 +1,10 @@
-"""The plan cache: statements that are known are not parsed again.
+"""The plan cache avoids parsing and planning repeated statements.
 
-Two things are kept: by shape, how statements that went to one shard find their shard; by text, and by the types of
-the parameters and the shards that these need, whole plans.
-Promises: bounded; an entry is good for one catalog version only; what is found here is what planning anew would give. A
-shape leaves out only values of literals and parameters, and routing is worked out for those each time.
+Single-shard routes are cached by statement shape. Whole plans are cached by text, parameter types, and the shards that
+the parameter values select.
+
+The cache is bounded, each entry is valid for one catalog version, and a hit equals what planning again would give. A
+shape omits only literal and parameter values, and routing is reevaluated for those each time.
 """
 
 from __future__ import annotations
@@ -28,13 +29,13 @@ from .unique_keys import named_values
 
 CAPACITY = 1024
 LONGEST_TEXT = 65_536
-"""Characters; longer statements are seldom sent twice, and their plans are large."""
+"""Statements with more characters rarely repeat, and their plans are large."""
 
 
 def plan_key(text: str, parameters: Parameters) -> str | None:
-    """Under what a plan is kept that depends on the types of its parameters, but not on their values.
+    """Return the cache key for a plan that depends on parameter types but not values.
 
-    None if the types cannot be told: DuckDB gives a value the narrowest type that holds it.
+    The result is None if a type is uncertain; DuckDB gives each value the narrowest type that holds it.
     """
     if parameters is None:
         return text
@@ -46,7 +47,7 @@ def plan_key(text: str, parameters: Parameters) -> str | None:
 def _kind(value: object) -> str | None:
     if isinstance(value, int) and not isinstance(value, bool):
         bits = next((bits for bits in (31, 63) if -(1 << bits) <= value < 1 << bits), None)
-        return None if bits is None else f"int{bits}"  # Wider ones are of several types.
+        return None if bits is None else f"int{bits}"  # Wider integers map to several types.
     if isinstance(value, Decimal):
         _, digits, exponent = value.as_tuple()
         return f"Decimal({len(digits)},{exponent})"
@@ -57,7 +58,7 @@ def _kind(value: object) -> str | None:
 
 
 class PlanCache:
-    """Routed shapes and whole plans, the least recently kept leaving first. Safe for threads."""
+    """`PlanCache` stores routed shapes and whole plans, and evicts the oldest first. It is thread-safe."""
 
     def __init__(self, capacity: int = CAPACITY) -> None:
         self._shapes: BoundedCache[str, RoutedShape] = BoundedCache(capacity)
@@ -69,7 +70,7 @@ class PlanCache:
         return len(self._shapes)
 
     def shard(self, text: str, parameters: Parameters, catalog_version: int) -> int | None:
-        """The shard of the database that has everything this statement needs; None if that is not known here."""
+        """Return the one database shard that can answer a statement, or None if the cache does not know one."""
         found = self.routed_shape(text, catalog_version)
         return None if found is None else found[0].shard(parameters, found[1])
 
@@ -92,7 +93,7 @@ class PlanCache:
     def by_unique_key(
         self, text: str, parameters: Parameters, catalog_version: int
     ) -> tuple[Table, UniqueKey, list[tuple[Any, ...]]] | None:
-        """The unique key by which a statement names its rows, and the values; None if that is not known here."""
+        """Return the table, unique key and key values that select a statement's rows, or None if not cached."""
         if not self._has_unique_keys or len(text) > LONGEST_TEXT:
             return None
         found = fingerprint(text)
@@ -103,7 +104,7 @@ class PlanCache:
         return None if values is None else (shape.routers[0].table, shape.unique, values)
 
     def keep(self, text: str, shape: RoutedShape) -> None:
-        """Remember how `text` was routed, if each constant of its routing can be found in the text again."""
+        """Cache the routing of `text`, if each routing constant can be located in it unambiguously."""
         found = fingerprint(text) if len(text) <= LONGEST_TEXT else None
         if found is None:
             return
@@ -115,17 +116,18 @@ class PlanCache:
             self._has_unique_keys = True
 
     def plan(self, key: str, parameters: Parameters, catalog_version: int) -> Plan | None:
-        """The plan that is kept under this key for values that need the same shards, if it is still good."""
+        """Return the valid cached plan for a key and the shards that the parameters select, or None."""
         if parameters is not None:
             version, routers = self._routers.get(key, (None, ()))
-            if version != catalog_version:  # Those of another layout would find the plan of another key.
+            # Routers for an outdated layout would find the plan of different shards.
+            if version != catalog_version:
                 return None
             key = _with_shards(key, routers, parameters)
         plan = self._plans.get(key)
         return plan if plan is not None and plan.catalog_version == catalog_version else None
 
     def keep_plan(self, key: str, parameters: Parameters, planned: Planned) -> None:
-        """Remember a plan under the key that `plan_key` gave."""
+        """Cache a plan under a key from `plan_key`."""
         if len(key) > LONGEST_TEXT:
             return
         if parameters is not None:
@@ -138,7 +140,7 @@ class PlanCache:
         self._plans.discard_if(lambda plan: plan.estimate is not None and plan.estimate.question == question)
 
     def clear(self) -> None:
-        """Forget everything."""
+        """Remove all entries."""
         self._shapes.clear()
         self._plans.clear()
         self._routers.clear()
@@ -149,7 +151,7 @@ def _with_shards(key: str, routers: Sequence[RefRouter], parameters: Parameters)
 
 
 def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | None:
-    """`shape` with each literal constant tied to its place among `literals`; None if a place is not certain."""
+    """Bind each literal constant of `shape` to its index in `literals`, or return None if one is ambiguous."""
     values = [literal_value(literal) for literal in literals]
     routers: list[RefRouter] = []
     for router in shape.routers:

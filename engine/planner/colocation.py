@@ -1,7 +1,7 @@
-"""Which table references of a statement stay on one shard with each other.
+"""This module decides whether table references can be joined within each shard.
 
 Two references are *aligned* if their tables are co-located and the statement equates their whole shard keys, so that
-a row of one matters only beside rows of the other that live on the same shard.
+matching rows are always on the same shard.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from .conditions import Conditions, Link
 
 
 def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
-    """Whether all these references (of sharded tables) are aligned, directly or through one another."""
+    """Return whether all these references to sharded tables are aligned, directly or transitively."""
     reached = list(refs[:1])
-    for one in reached:  # It grows.
+    for one in reached:  # The list grows during the loop.
         reached += [
             other for other in refs if other not in reached and _key_equated(one, other, conditions.links)
         ]
@@ -24,7 +24,7 @@ def aligned(refs: Sequence[TableRef], conditions: Conditions) -> bool:
 
 
 def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
-    """Whether the links equate the shard keys of two references, column by column."""
+    """Return whether the links equate the shard keys of two co-located references, column by column."""
     if one.table is not other.table and not colocated(one.table, other.table):
         return False
     pairs = list(zip(one.table.shard_key, other.table.shard_key, strict=True))

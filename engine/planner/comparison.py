@@ -1,8 +1,8 @@
-"""Conditions that compare one column with constants.
+"""This module represents conditions that compare one column with constants.
 
-Constants may be literals or parameters, so a `Comparison` can be evaluated again for new values without parsing again.
-Promises: a comparison says what SQL says, NULL included; what cannot be told for certain is told as such.
-Leaves to others: which conditions of a statement count (`conditions.py`), which shards satisfy them (`sharding`).
+Constants are literals or parameters, so a `Comparison` can be reevaluated for new values without parsing. It follows
+SQL semantics, including NULL, and reports uncertain cases as unknown. `conditions.py` selects the relevant conditions,
+and `sharding` maps them to shards.
 """
 
 from __future__ import annotations
@@ -22,10 +22,9 @@ from ..types import Parameters
 
 @dataclass(frozen=True, slots=True)
 class Constant:
-    """A literal or a parameter.
+    """A `Constant` is a `literal` value, or a `parameter` identified by name or 1-based number.
 
-    literal: its value. parameter: its number (from 1) or name. slot: the literal's place in the statement's
-    fingerprint, if it is known. as_type: the type it is cast to in the text.
+    `slot` is the literal's index in the statement's fingerprint, if known. `as_type` is its explicit cast, if any.
     """
 
     literal: Any = None
@@ -35,7 +34,7 @@ class Constant:
     as_type: str | None = None
 
     def value(self, parameters: Parameters, literals: Sequence[str] | None) -> Any:
-        """The value for these parameters and, if given, these literals of the same shape; or CANNOT_TELL."""
+        """Return the value for given parameters and, optionally, literals of the same shape; or CANNOT_TELL."""
         if self.parameter is not None:
             value = _parameter(parameters, self.parameter)
         elif literals is not None and self.slot is not None:
@@ -63,14 +62,14 @@ _SAME_TYPES = {"INT": "INTEGER", "TEXT": "VARCHAR", "LONG": "BIGINT", "REAL": "F
 
 
 def is_comparable(as_type: str | None, key_type: str) -> bool:
-    """Whether a constant of a stated type meets the key without a cast that could change what equals what."""
+    """Return whether a constant of `as_type` compares with the key without a cast that could affect equality."""
     if as_type is None or _SAME_TYPES.get(as_type, as_type) == key_type:
         return True
     return as_type == "DATE" and key_type == "TIMESTAMP"
 
 
 class Operator(StrEnum):
-    """How the column is compared."""
+    """These are the supported comparison operators."""
 
     IN = "in"
     BETWEEN = "between"
@@ -84,7 +83,7 @@ class Operator(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """One condition: `column operator constants`. text: as the user wrote it, for EXPLAIN."""
+    """A `Comparison` is one condition `column operator constants`. `text` is its SQL, for EXPLAIN."""
 
     column: str
     operator: Operator
@@ -94,7 +93,7 @@ class Comparison:
     def predicate(
         self, key_type: str, parameters: Parameters, literals: Sequence[str] | None
     ) -> Predicate | None:
-        """It as a predicate on values of `key_type`; None if that cannot be told."""
+        """Convert the comparison to a predicate on values of `key_type`, or return None if that is uncertain."""
         if self.operator is Operator.IS_NULL:
             return OneOf((None,))
         values = []
@@ -137,7 +136,7 @@ _MIRRORED = {
 
 
 def constant_of(node: exp.Expr | None) -> Constant | None:
-    """The constant that an expression is, or None if it is not one."""
+    """Convert an expression to a `Constant`, or return None if it is not one."""
     if node is None:
         return None
     node = node.unnest()
@@ -159,7 +158,7 @@ def constant_of(node: exp.Expr | None) -> Constant | None:
         return Constant(parameter=int(name) if name.isascii() and name.isdigit() else name)
     if isinstance(node, exp.Cast) and not isinstance(node, exp.TryCast):
         inner, kind = constant_of(node.this), node.to.sql(dialect="duckdb")
-        # '1010'::BIT is 10 for a column of numbers, and no text with digits.
+        # Against a numeric column, '1010'::BIT means 10 and not the digits in the string.
         if inner is None or inner.as_type is not None or kind == "BIT":
             return None
         return Constant(inner.literal, inner.parameter, negated=inner.negated, as_type=kind)
@@ -167,7 +166,7 @@ def constant_of(node: exp.Expr | None) -> Constant | None:
 
 
 def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
-    """The column and the comparison that a condition is, or None if it is of another form."""
+    """Convert a condition to its column and `Comparison`, or return None for any other form."""
     if isinstance(condition, (exp.EQ, exp.NullSafeEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)):
         column, other, mirrored = condition.left.unnest(), condition.right, False
         if not isinstance(column, exp.Column):
@@ -209,7 +208,7 @@ def _constants(nodes: Sequence[exp.Expr | None]) -> tuple[Constant, ...] | None:
 
 
 def _one_of_many(condition: exp.Or) -> tuple[exp.Column, Comparison] | None:
-    """`k = 1 OR k = 2 OR k IN (3, 4)` is `k IN (1, 2, 3, 4)`."""
+    """Convert `k = 1 OR k = 2 OR k IN (3, 4)` to `k IN (1, 2, 3, 4)`, or return None."""
     parts = [comparison_of(part) for part in condition.flatten()]
     constants: list[Constant] = []
     columns: list[exp.Column] = []

@@ -1,9 +1,9 @@
-"""What a statement's conditions say about its table references.
+"""This module collects the filters and join equalities that apply to each table reference.
 
-Promises: only conditions that every row of a reference must satisfy to matter for the answer are collected; leaving one
-out costs time, never rows. Outer joins are treated as SQL does: a condition counts for a reference only if a row that
-fails it cannot show in the answer.
-Leaves to others: single comparisons (`comparison.py`), shards (`route.py`), co-location (`colocation.py`).
+A condition applies to a reference only if a row that fails it cannot affect the result, taking outer joins into
+account. Missing a condition costs time, never rows.
+
+`comparison.py` parses single comparisons, `route.py` selects shards, and `colocation.py` checks alignment.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .parsing import DIALECT
 
 @dataclass(frozen=True, slots=True)
 class Link:
-    """`source.column = target.column`: rows of `target` matter only where they equal a row of `source`."""
+    """A `Link` is a directed column equality: a row of `target` matters only if it matches a row of `source`."""
 
     source: TableRef
     source_column: str
@@ -34,16 +34,16 @@ class Link:
 
 @dataclass(slots=True)
 class Conditions:
-    """Everything the conditions of a statement say about its table references, by reference."""
+    """`Conditions` holds the comparisons on each table reference, and the links between references."""
 
     comparisons: dict[TableRef, list[Comparison]]
     links: list[Link]
 
 
 def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditions:
-    """The comparisons and links of every reference, comparisons carried over links.
+    """Collect all comparisons and links, and propagate the comparisons across the links.
 
-    is_collated: whether a column of a table may have a collation.
+    `is_collated` returns whether a table may have a column with a collation.
     """
     conditions = Conditions({ref: [] for ref in analysis.refs}, [])
     seen: set[int] = set()
@@ -74,11 +74,11 @@ def _collect_condition(
     allowed: set[TableRef],
     optional: set[TableRef],
 ) -> None:
-    """Note one condition for the references in `allowed`. optional: those that an outer join may fill with NULL."""
+    """Record a condition for the `allowed` references. An outer join may NULL-extend those in `optional`."""
     found = comparison_of(condition)
     if found is not None:
         ref = resolve(analysis, scope, found[0])
-        # A condition that NULL satisfies does not hold back the rows of an optional side.
+        # A condition that accepts NULL cannot filter the nullable side of an outer join.
         accepts_null = found[1].operator in (Operator.IS_NULL, Operator.IS_NOT_DISTINCT)
         if ref in allowed and not (ref in optional and accepts_null):
             conditions.comparisons[ref].append(found[1])
@@ -97,7 +97,7 @@ _WITHIN = frozenset({"expressions", "from_", "joins", "where", "group", "having"
 def _collect_membership(
     analysis: Analysis, scope: exp.Expr, condition: exp.In, conditions: Conditions, allowed: set[TableRef]
 ) -> None:
-    """`x IN (SELECT y …)` equates x and y, if the rows of another y cannot change what the subquery gives for x."""
+    """Link x and y in `x IN (SELECT y …)`, if rows with a different y cannot affect the result for x."""
     subquery = condition.args.get("query")
     inner = subquery.unnest() if subquery is not None else None
     if not isinstance(inner, exp.Select) or {name for name, value in inner.args.items() if value} - _WITHIN:
@@ -124,7 +124,7 @@ def _link(
     conditions: Conditions,
     targets: set[TableRef],
 ) -> None:
-    """Note an equality of two columns, in each direction whose target is in `targets`."""
+    """Record an equality of two columns, in each direction whose target is in `targets`."""
     owners = [_resolve_outwards(analysis, scope, column) for column in columns]
     text = condition.sql(dialect=DIALECT)
     for source, target in ((0, 1), (1, 0)):
@@ -135,7 +135,7 @@ def _link(
 
 
 def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -> TableRef | None:
-    """The reference a column belongs to, looking into the outer queries of a correlated one when it is qualified."""
+    """Resolve a column to its reference, also searching outer queries if the column is qualified."""
     found = resolve(analysis, scope, column)
     if found is not None or not column.table:
         return found
@@ -148,7 +148,7 @@ def _resolve_outwards(analysis: Analysis, scope: exp.Expr, column: exp.Column) -
 
 
 def _joined(scope: exp.Expr) -> list[exp.Expr | None]:
-    """What stands behind the FROM of `scope`, None without one, and behind each of its joins."""
+    """Return the FROM source of `scope` (None without one), followed by the source of each join."""
     from_clause = scope.args.get("from_")
     joins = scope.args.get("joins") or []
     return [None if from_clause is None else from_clause.this, *(join.this for join in joins)]
@@ -159,7 +159,7 @@ def _source_names(scope: exp.Expr) -> list[str]:
 
 
 def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, conditions: Conditions) -> None:
-    """Note what a join's ON or USING says about the sides that it holds back."""
+    """Record a join's ON or USING conditions for the sides that they filter."""
     here = next((ref for ref in analysis.refs_of(scope) if ref.node is join.this), None)
     earlier = set(refs_before(analysis, scope, join))
     side, kind, method = join.side.upper(), join.kind.upper(), join.method.upper()
@@ -185,12 +185,12 @@ def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, condition
 
 
 def has_column(ref: TableRef, name: str) -> bool:
-    """Whether the table of `ref` has a column of this name."""
+    """Return whether the table of `ref` has a column of this name."""
     return name.lower() in ref.column_names
 
 
 def refs_before(analysis: Analysis, scope: exp.Expr, join: exp.Join) -> list[TableRef]:
-    """The references of `scope` that stand left of `join`."""
+    """Return the references of `scope` to the left of `join`."""
     nodes = _sources_before(scope, join)
     return [ref for ref in analysis.refs_of(scope) if any(ref.node is node for node in nodes)]
 
@@ -201,15 +201,15 @@ def _sources_before(scope: exp.Expr, join: exp.Join) -> list[exp.Expr]:
 
 
 def _place(ref: TableRef, scope: exp.Expr) -> int | None:
-    """The number of the join of `scope` that `ref` stands behind, 0 for the FROM; None for any other place."""
+    """Return 0 if `ref` is the FROM source of `scope`, n if it is the n-th join's, and otherwise None."""
     return next((index for index, source in enumerate(_joined(scope)) if source is ref.node), None)
 
 
 def null_supplying(ref: TableRef, scope: exp.Expr) -> bool:
-    """Whether an outer join of `scope` can fill the columns of `ref` with NULL."""
+    """Return whether an outer join in `scope` can fill the columns of `ref` with NULL."""
     joins, position = scope.args.get("joins") or [], _place(ref, scope)
     if position is None:
-        # Named inside a parenthesis or in a place we do not know: assume the worst.
+        # The table is in parentheses or an unknown position, so assume the worst.
         return True
     own_side = joins[position - 1].side.upper() if position else ""
     return own_side in ("LEFT", "FULL") or any(
@@ -218,11 +218,10 @@ def null_supplying(ref: TableRef, scope: exp.Expr) -> bool:
 
 
 def is_ranked(ref: TableRef, scope: exp.Expr) -> bool:
-    """Whether each row of `ref` decides on others: a join of `scope` goes by the order or the places of its rows, or a
-    sample is taken of them, before any condition.
+    """Return whether filtering `ref` early could change which other rows are selected.
 
-    The right side of an ASOF join, where a row without the nearer ones is the nearest, and all that a POSITIONAL join
-    counts. A row that shows in no answer must be there all the same.
+    This holds for sampled tables, the inputs of a POSITIONAL join, and the right side of an ASOF join, where removing
+    the nearest row promotes another. Even rows absent from the result must then be read.
     """
     if scope.args.get("sample") is not None or ref.node.args.get("sample") is not None:
         return True
@@ -230,7 +229,7 @@ def is_ranked(ref: TableRef, scope: exp.Expr) -> bool:
         return False
     joins, position = scope.args.get("joins") or [], _place(ref, scope)
     if position is None:
-        return True  # Named inside a parenthesis: assume the worst.
+        return True  # The table is in parentheses, so assume the worst.
     own_method = joins[position - 1].method.upper() if position else ""
     return own_method == "ASOF" or any(
         join.method.upper() == "POSITIONAL" for join in joins[max(position - 1, 0) :]
@@ -238,7 +237,7 @@ def is_ranked(ref: TableRef, scope: exp.Expr) -> bool:
 
 
 def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> None:
-    """Carry comparisons over links until nothing new is learnt."""
+    """Propagate comparisons across links until a fixed point is reached."""
     changed = True
     while changed:
         changed = False
@@ -271,9 +270,9 @@ def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> 
 
 
 def _compare_alike(link: Link, is_collated: Callable[[Table], bool]) -> bool:
-    """Whether a constant means the same for both columns.
+    """Return whether a constant compares the same way with both linked columns.
 
-    '10' is above '9' as a number, and below it as a text; 'A' equals 'a' in a column whose collation is NOCASE.
+    '10' is above '9' as a number but below it as text, and 'A' equals 'a' under the NOCASE collation.
     """
     kinds = {_type_of(link.source, link.source_column), _type_of(link.target, link.target_column)}
     if kinds == {"VARCHAR"}:

@@ -1,4 +1,4 @@
-"""What running a plan costs, as values: for EXPLAIN ANALYZE, and while it runs."""
+"""These value types describe a plan's execution costs and progress, for EXPLAIN ANALYZE and monitoring."""
 
 from __future__ import annotations
 
@@ -9,17 +9,18 @@ from enum import StrEnum
 from ..lazy import dataclass
 
 Periods = dict[tuple[str, int | None], tuple[float, float]]
-"""When parts of a statement were worked on, from the first time to the last, in seconds since 1970: by the name of a
-fragment, or `change`, and shard; by the name of a phase of its commit, and None."""
+"""This maps each part of a statement to its first start and last end, in Unix seconds.
+
+A key is (fragment name or `change`, shard), or (commit phase, None).
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Cost:
-    """One part of the work.
+    """A `Cost` measures one part of a statement.
 
-    rows, bytes: what it gave (bytes: as DuckDB lays values out; None if nobody counted). scanned: rows read from
-    tables; None if nobody counted. work_ms: the time that threads spent on it, added up: with several threads it may be
-    more than the time that went by.
+    `rows` and `bytes` are its output, in DuckDB's memory layout, and `scanned` counts the rows read from tables. None
+    means not measured. `work_ms` sums the time of all threads, so it may exceed the elapsed time.
     """
 
     rows: int
@@ -28,7 +29,7 @@ class Cost:
     scanned: int | None = None
 
     def plus(self, other: Cost) -> Cost:
-        """Both together."""
+        """Return the sum of two costs."""
         return Cost(
             self.rows + other.rows,
             self.work_ms + other.work_ms,
@@ -39,7 +40,7 @@ class Cost:
 
 @dataclass(frozen=True, slots=True)
 class TableScan:
-    """The rows that a query has read of one table, and those that its filters have kept. count: of its shard scans."""
+    """A `TableScan` totals the rows read from a table, and those that passed its filters, over `count` shard scans."""
 
     scanned: int
     matched: int
@@ -61,7 +62,7 @@ def total_scans(scans: Iterable[tuple[tuple[str, str], TableScan]]) -> Scans:
 
 
 class StepState(StrEnum):
-    """How far a step is."""
+    """These are the progress states of a step."""
 
     WAITING = "waiting"
     ACTIVE = "active"
@@ -70,11 +71,11 @@ class StepState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """What a running statement does on some shards, as far as that is known.
+    """A `Step` reports a running statement's progress on some shards.
 
-    part: the name of a fragment, `change`, or nothing for the statement as a whole. shards: of the table for a
-    fragment, else of the database. node: who does it; empty for the node that was asked. rows, bytes: that have come of
-    it so far. percent: of its work; None if nobody knows.
+    `part` is a fragment name, `change`, or empty for the whole statement. `shards` are table shards for a fragment,
+    otherwise database shards. `node` is empty for the coordinating node. `rows` and `bytes` are the output so far, and
+    `percent` is None if unknown.
     """
 
     part: str
@@ -88,12 +89,13 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Costs:
-    """What a whole statement cost.
+    """`Costs` measures a whole statement.
 
-    rows: of the result, or changed. planning_ms, execution_ms: time that went by. fragments: by the name of a fragment,
-    the cost by shard. together: fragments that could not be told apart; the first of them has the cost of all. merge:
-    what was not done for a fragment; None if nobody counted. groups: that the query made last, before it filtered,
-    sorted or cut them; None if it made none, or nobody counted.
+    - `rows` counts the rows returned or written. `planning_ms` and `execution_ms` are elapsed times.
+    - `fragments` has the costs by fragment name and shard.
+    - `together` lists fragments that could not be measured separately; the first carries their total cost.
+    - `merge` is the work outside all fragments, or None if not measured.
+    - `groups` counts the last aggregation's groups before filtering, sorting or limiting, if there is a count.
     """
 
     rows: int
@@ -104,10 +106,10 @@ class Costs:
     merge: Cost | None = None
     groups: int | None = None
     scans: Scans = field(default_factory=dict)
-    """By the table's key, if they were counted."""
+    """These are the scans by table key, if they were measured."""
 
     def work_ms(self) -> float:
-        """The work of all threads on all parts."""
+        """Return the total thread time of all parts."""
         parts = [cost for shards in self.fragments.values() for cost in shards.values()]
         return sum(cost.work_ms for cost in parts) + (self.merge.work_ms if self.merge else 0.0)
 

@@ -1,7 +1,6 @@
-"""A plan in the formats that DuckDB has besides text and JSON: YAML, and trees for Graphviz, Mermaid and browsers.
+"""This module renders a plan in DuckDB's other EXPLAIN formats: YAML, Graphviz, Mermaid and HTML.
 
-Promises: each says all that the JSON says, by the same names.
-Leaves to others: what there is to say (`explain.py`).
+Each format has the same content and field names as the JSON from `explain.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from .explain import Values
 
 @dataclass(frozen=True, slots=True)
 class _Box:
-    """A part of a plan: a title and facts, each a line."""
+    """A `_Box` is one plan node, whose lines are a title followed by its properties."""
 
     number: int
     lines: list[str]
@@ -31,20 +30,20 @@ class _Box:
 
 
 def drawn(values: Values, form: str) -> str:
-    """The plan in one of the formats `yaml`, `graphviz`, `mermaid` and `html`."""
+    """Render a plan as `yaml`, `graphviz`, `mermaid` or `html`."""
     lines = _yaml(values) if form == "yaml" else _TREES[form](_box("plan", values, count()))
     return "".join(f"{line}\n" for line in lines)
 
 
 def _parts(value: Any) -> list[Values]:
-    """The parts of a plan that a value is; none for a number, a text or a list of these."""
+    """Return the plan nodes in a value, which are none for a scalar or a list of scalars."""
     return [one for one in (value if isinstance(value, list) else [value]) if isinstance(one, dict)]
 
 
 def _yaml(values: Values) -> Iterator[str]:
     for name, value in values.items():
         if not _parts(value):
-            yield f"{name}: {json.dumps(value)}"  # What is JSON is YAML.
+            yield f"{name}: {json.dumps(value)}"  # JSON is valid YAML.
             continue
         yield f"{name}:"
         for part in _parts(value):

@@ -1,10 +1,9 @@
-"""Estimates of rows that learn from what was counted while plans ran.
+"""This module corrects DuckDB's cardinality estimates with feedback from execution.
 
-A guess is DuckDB's. What is learned is the factor by which it was off, so that it still holds
-when tables have grown: for the very text that was asked about, and for all that differ from it in literals only.
-Promises: bounded. A guess that was about right stays as it is, and so does its plan. Estimates choose among plans that
-are all right.
-Leaves to others: counting (`executor/queries/cardinality_feedback.py`).
+It stores the error as a factor, which stays valid as tables grow, both for the exact SQL and for its shape. Memory is
+bounded. A roughly correct estimate, and its plan, stay unchanged. Estimates affect only performance, never results.
+
+`executor/queries/cardinality_feedback.py` counts the actual rows.
 """
 
 from __future__ import annotations
@@ -18,24 +17,25 @@ from ..parser.fingerprint import fingerprint
 
 FAR = 4
 LEAST_ROWS = 2048
-"""Two numbers are far apart if one is `FAR` times the other, and at least so large: fewer rows cost nothing."""
+"""Two counts differ significantly if one is at least `FAR` times the other and this large. Fewer rows are cheap."""
 CAPACITY = 4096
 
 
 class Counted(Enum):
-    """Where the true number of rows shows."""
+    """This says where the actual row count can be observed."""
 
     RESULT = auto()
-    """They are those of the result."""
+    """The count is the result's row count."""
     PROFILE = auto()
-    """They are the groups of a query that gives only some of them."""
+    """The count is in the profile, because the query returns only some of its groups."""
 
 
 @dataclass(frozen=True, slots=True)
 class Estimate:
-    """A number of rows that a plan was chosen by.
+    """An `Estimate` is a row count on which the choice of a plan was based.
 
-    question: a text that tells which rows. what: the same for people. rows: the guess, corrected by what was learned.
+    `question` is the text that identifies the rows, and `what` describes them for users. `guess` is DuckDB's estimate,
+    and `rows` the value corrected by feedback.
     """
 
     question: str
@@ -45,32 +45,32 @@ class Estimate:
     rows: float
 
     def lessons(self) -> list[str]:
-        """What was learned of it: lines for EXPLAIN."""
+        """Return the EXPLAIN lines that describe a significant correction, if any."""
         own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
         return [own] if _are_far(self.rows, self.guess) else []
 
 
 @dataclass(frozen=True, slots=True)
 class _Lesson:
-    """factor: None where the guess will do. misses: how often plans were far off."""
+    """This is stored feedback. `factor` is None if DuckDB's estimate suffices, and `misses` counts misestimates."""
 
     factor: float | None
     misses: int = 0
 
 
 class Estimates:
-    """What one database has learned. What was not measured for longest is forgotten first. Safe for threads."""
+    """`Estimates` stores a database's feedback, evicting the least recently measured first. It is thread-safe."""
 
     def __init__(self, capacity: int = CAPACITY) -> None:
         self._lessons: BoundedCache[int, _Lesson] = BoundedCache(capacity)
-        """By the hash of a text or shape: these may be long, and a mix-up spoils an estimate at worst."""
+        """Keys are hashes, because texts and shapes may be long and a collision only spoils an estimate."""
         self._lock = threading.Lock()
 
     def __len__(self) -> int:
         return len(self._lessons)
 
     def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
-        """The estimate for a guess."""
+        """Return DuckDB's `guess` as an estimate corrected by any feedback."""
         lesson = None
         if self._lessons:
             lesson = self._lessons.get(hash(question)) or self._lessons.get(_shape(question))
@@ -78,9 +78,9 @@ class Estimates:
         return Estimate(question, what, counted, guess, rows)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
-        """So many rows were there. Returns whether the plan that was made with the estimate should be made anew.
+        """Record the actual row count, and return whether the query should be replanned.
 
-        Where parameters decide on the rows, every run may be far off: then ever fewer of them are a reason to plan.
+        If the count depends on parameters, every run may be misestimated, so replanning backs off exponentially.
         """
         if not _are_far(estimate.rows, rows):
             return False

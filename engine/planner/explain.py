@@ -1,8 +1,7 @@
-"""EXPLAIN: a plan as lines of text, drawn as a tree, and as plain values for JSON.
+"""This module renders a plan for EXPLAIN, as a text tree or as JSON-serializable values.
 
-Promises: without costs, the same plan always gives the same text. The names of the values are documented in
-docs/explain.md and only ever added to.
-Leaves to others: measuring (`executor/queries/profile.py`, `monitoring/recorder.py`), colours (`shell/`).
+Without costs, the text is deterministic. The JSON fields are documented in docs/explain.md, and are never renamed or
+removed. `executor/queries/profile.py` and `monitoring/recorder.py` measure the costs, and `shell/` adds colors.
 """
 
 from __future__ import annotations
@@ -16,7 +15,7 @@ from .plan import Fragment, Move, Plan, TableRoute
 from .tier import Tier
 
 NodeOf = Callable[[int], str]
-"""The name of the node that has a shard of the database."""
+"""This returns the name of the node that has a database shard."""
 
 Values = dict[str, Any]
 
@@ -36,9 +35,10 @@ def explain(
     nodes: str | None = None,
     shard_of: Callable[[int | None], str] | None = None,
 ) -> list[str]:
-    """The plan of a query as lines. text: the statement, for the plans that run it as it is.
+    """Render a query plan as lines of text.
 
-    nodes: why it is these nodes that read, where others could. shard_of: what a shard of the database is called.
+    `text` is shown for plans that run the statement unchanged. `nodes` explains the choice of reading nodes, if there
+    was one. `shard_of` returns a database shard's display name.
     """
     lines = [TIERS[plan.tier], f"  reason: {plan.reason}", *_total_lines(costs)]
     lines += [f"  learned: {one}" for one in _learned(plan)]
@@ -68,7 +68,7 @@ def explain(
 def explain_change(
     verb: str, routes: Sequence[TableRoute], node_of: NodeOf, costs: Costs | None, changed: Mapping[int, Cost]
 ) -> list[str]:
-    """A change of data as lines: the shards of each table it touches. changed: what each shard did, if it was run."""
+    """Render a write as lines that show each table's shards. `changed` has per-shard costs, if it was run."""
     if not routes:
         return [f"{verb}: no sharded table is affected", *_total_lines(costs)]
     lines = [verb, *_total_lines(costs), *_table_lines(routes, "  ")]
@@ -81,7 +81,7 @@ def explain_change(
 def values_of(
     plan: Plan, text: str, node_of: NodeOf, costs: Costs | None = None, nodes: str | None = None
 ) -> Values:
-    """The plan of a query as plain values. See `explain`."""
+    """Return a query plan as JSON-serializable values; see `explain`."""
     values: Values = {"tier": str(plan.tier), "reason": plan.reason, **_total_values(costs)}
     if learned := _learned(plan):
         values["learned"] = learned
@@ -114,7 +114,7 @@ def values_of(
 def values_of_change(
     verb: str, routes: Sequence[TableRoute], node_of: NodeOf, costs: Costs | None, changed: Mapping[int, Cost]
 ) -> Values:
-    """A change of data as plain values; see `explain_change`."""
+    """Return a write's plan as JSON-serializable values; see `explain_change`."""
     values: Values = {"tier": "change", "statement": verb, **_total_values(costs)}
     values["tables"] = [_route_values(route) for route in routes]
     if costs is not None:
@@ -126,7 +126,7 @@ def values_of_change(
 
 
 def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
-    """Which shards of the database each node reads."""
+    """Describe which database shards each node reads."""
     read: dict[str, set[int]] = {}
     for fragment in plan.fragments():
         for shard in fragment.shards:
@@ -145,7 +145,7 @@ def _actual_bytes(costs: Costs) -> int:
 
 
 def _learned(plan: Plan) -> list[str]:
-    """The estimates that earlier runs have corrected."""
+    """Describe the estimates that earlier runs have corrected."""
     return [] if plan.estimate is None else plan.estimate.lessons()
 
 
@@ -183,7 +183,7 @@ def _fragment_lines(
 def _move_lines(
     move: Move, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
 ) -> list[str]:
-    """shown: the names of the moves that have their lines already."""
+    """Render an exchange, or a back reference if its name is already in `shown`."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
     if move.name in shown:
         return [f"{indent}{branch}{move.name}: see above"]
@@ -200,7 +200,7 @@ def _move_lines(
 
 
 def _shard_lines(fragment: Fragment, indent: str, node_of: NodeOf, costs: Costs | None) -> list[str]:
-    """What the fragment cost on each of its shards."""
+    """Render a fragment's cost on each of its shards."""
     if costs is None or fragment.name not in costs.fragments:
         return []
     first, *others = costs.together.get(fragment.name, (fragment.name,))
@@ -242,7 +242,7 @@ def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None, s
 
 def _move_values(move: Move, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
     source = move.source
-    if move.name in shown:  # What it reads is told once.
+    if move.name in shown:  # List its inputs only once.
         source = replace(source, pieces=(source.sql(lambda table: table.name),))
     shown.add(move.name)
     return {
@@ -321,6 +321,6 @@ def _shard_value(number: int) -> int | str:
 
 
 def _block(label: str, text: str, indent: str) -> list[str]:
-    """A text of several lines under a label."""
+    """Render a multi-line text aligned after a label."""
     first, *rest = text.strip().splitlines() or [""]
     return [f"{indent}{label}: {first}", *(f"{indent}{' ' * (len(label) + 2)}{line}" for line in rest)]

@@ -1,8 +1,8 @@
-"""The plan for a query of distributed tables that DuckDB cannot export: its unchanged text, over copies of them.
+"""If DuckDB cannot export a distributed query's plan, the fallback runs its SQL over copies of the tables.
 
-One copy serves all scans of a table, in the query and in its views and macros. It has the columns that these mention
-and the rows that pass the filters of any of them.
-Promises: whatever DuckDB accepts is accepted. If a scan is not understood, the copy has everything.
+One copy serves all scans of a table, including those in views and macros. It has the columns that they mention, and the
+rows that pass any scan's filters. If a scan is not understood, the whole table is copied, so every query that DuckDB
+accepts works.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _NEEDS_STATISTICS = re.compile(r"\bbitstring_agg\b", re.IGNORECASE)
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """A query, or the text of a view or macro. scans: the catalog's key of each table, as often as it may be read."""
+    """A `Source` is the text of a query, view or macro. `scans` has a table's catalog key for each possible scan."""
 
     text: str
     scans: Sequence[tuple[str, str]]
@@ -65,7 +65,7 @@ def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason:
 
 
 def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
-    """None unless it is a query in which the analysis finds every scan."""
+    """Analyze a source, or return None unless it is a query in which every scan is found."""
     analysis = analyse(source.text, catalog, must=True)
     if analysis is None or not isinstance(analysis.root, exp.Query | exp.Pivot):
         return None
@@ -77,7 +77,7 @@ def _analysed(source: Source, catalog: Catalog) -> Analysis | None:
 def _rows(
     table: Table, scans: Sequence[tuple[Analysis, TableRef]], parameters: Parameters, binder: Binder
 ) -> tuple[TableRoute, str]:
-    """The shards that some scans need, and a WHERE clause for their rows. Without scans, all."""
+    """Return the route and WHERE clause that cover all `scans`. Without scans, they cover the whole table."""
     if not scans:
         return TableRoute(
             table, table.name, tuple(range(table.strategy.shard_count)), "any row may be used"
@@ -90,7 +90,7 @@ def _rows(
 
 
 def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
-    """The filters of a scan as one condition, without the table's alias; empty if it has none."""
+    """Return a scan's filters as one condition without the table alias, or an empty string."""
     filters = own_filters(analysis, ref, portable_in(analysis, binder))
     text = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in filters)
     lexemes = significant(text)
@@ -98,7 +98,7 @@ def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
         before, alias, dot, _, behind = lexemes[at - 1 : at + 4]
         if dot.text == "." and alias.identifier.lower() == ref.name.lower():
             if before.text == "." or behind.text == "(" or ref.name.lower() in ref.column_names:
-                return ""  # It may be a struct.
+                return ""  # The qualifier may be a struct.
             text = text[: alias.start] + text[dot.end :]
     return text
 
@@ -109,7 +109,7 @@ def _union(sets: Iterable[frozenset[str] | None]) -> frozenset[str] | None:
 
 
 def _names_behind_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] | None:
-    """All names in the texts, if their stars only pass columns on to queries that pick them by name."""
+    """Return all names in the texts if their stars only feed queries that select by name, otherwise None."""
     return _union(
         mentioned_names(one, partial(_passes_on, is_view=at > 0))
         if one and _reads_by_name(one.root)
@@ -119,7 +119,7 @@ def _names_behind_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] |
 
 
 def _reads_by_name(root: exp.Expr) -> bool:
-    """Whether no relation is used as a whole, or by the positions of its columns."""
+    """Return whether no relation is used as a whole row or by column position."""
     if root.find(exp.Pivot, exp.Summarize, exp.Describe) or any(
         one.columns for one in root.find_all(exp.TableAlias)
     ):
@@ -131,7 +131,7 @@ def _reads_by_name(root: exp.Expr) -> bool:
 
 
 def _passes_on(star: exp.Star, *, is_view: bool) -> bool:
-    """Whether it asks for rows, or is all that a plain CTE, view or subquery in FROM selects."""
+    """Return whether a star needs no columns, or is the whole select list of a simple CTE, view or subquery."""
     select = star.parent
     if asks_for_rows(star):
         return True

@@ -1,9 +1,10 @@
-"""Conditions on one table alone, which may drop its rows before they meet those of any other.
+"""This module finds single-table filters that can be pushed below joins.
 
-Promises: a row dropped by one of these conditions can show in no answer, and can hold back no row that would. The
-conditions stay in the statement too. Only those are taken that have the same value wherever they run, and one that may
-fail keeps the rows for which it does: the statement itself may never evaluate it for them.
-Leaves to others: which shards a condition needs (`route.py`).
+A row that such a filter drops cannot appear in the result or suppress another row. The conditions also remain in the
+statement. Only conditions with the same value on every shard are pushed. A filter that can raise an error keeps the
+rows on which it does, since the statement itself may never evaluate it for them.
+
+`route.py` selects the shards for a condition.
 """
 
 from __future__ import annotations
@@ -26,11 +27,11 @@ _CONSTANT = (
 )
 
 Portable = Callable[[exp.Expr], exp.Expr | None]
-"""Gives a condition in a form that has the same value on a shard; None if it has no such form."""
+"""This converts a condition to a form with the same value on a shard, or returns None if there is none."""
 
 
 def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[exp.Expr]:
-    """The conditions of the statement that concern the rows of `ref` alone."""
+    """Return the conditions that can be pushed down to the scan of `ref`."""
     scope = ref.scope
     if not isinstance(scope, exp.Select) or is_ranked(ref, scope):
         return []
@@ -60,7 +61,7 @@ def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[e
 
 
 def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr, portable: Portable) -> exp.Expr | None:
-    """What a condition asks of `ref` alone: `(a.x AND b.x) OR (a.y AND b.y)` asks `a.x OR a.y` of a."""
+    """Return the filter that a condition implies for `ref`: `(a.x AND b.x) OR (a.y AND b.y)` gives `a.x OR a.y`."""
     if _is_about(analysis, ref, condition):
         return portable(condition)
     if not isinstance(condition, exp.Or):
@@ -79,12 +80,12 @@ def _is_about(
 
 
 def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple[type, ...]) -> bool:
-    """Whether it has only columns of `ref`, constants, and operators of these kinds."""
+    """Return whether an expression has only columns of `ref`, constants, and operators of the given kinds."""
     if isinstance(node, exp.Column):
         return resolve(analysis, ref.scope, node) is ref or _is_unambiguous(analysis, ref, node)
     if all(isinstance(part, _CONSTANT) for part in node.walk()):
         return True
-    if node.is_leaf():  # Such as CURRENT_TIMESTAMP.
+    if node.is_leaf():  # An example is CURRENT_TIMESTAMP.
         return False
     if isinstance(node, exp.In) and not node.expressions:
         return False
@@ -94,7 +95,7 @@ def _consists_of(analysis: Analysis, ref: TableRef, node: exp.Expr, kinds: tuple
 
 
 def _is_unambiguous(analysis: Analysis, ref: TableRef, column: exp.Column) -> bool:
-    """Whether a bare name in a WHERE is a column of `ref`: DuckDB would refuse it if another relation had it too."""
+    """Return whether an unqualified name in WHERE must belong to `ref`, since DuckDB rejects ambiguous names."""
     name, joins = column.name.lower(), list(ref.scope.find_all(exp.Join))
     if (
         column.table

@@ -1,9 +1,8 @@
-"""The third tier: the user's own text over relations that union every shard.
+"""The gather tier runs the user's SQL over unions of the shards.
 
-Each table's name in the text is replaced, in place, by a fragment that reads the shards the statement needs; nothing
-else of the text changes. A text that could not be analysed runs over the gateway's views, which do the same for all
-shards.
-Promises: whatever DuckDB accepts is accepted.
+Each table name is replaced in place by a fragment that reads the required shards; the rest of the text is unchanged.
+SQL that cannot be analyzed runs over the gateway's views, which union all shards. Every query that DuckDB accepts
+works.
 """
 
 from __future__ import annotations
@@ -26,11 +25,11 @@ from .tier import Tier
 def table_fragment(
     name: str, route: TableRoute, mentioned: frozenset[str] | None, where: str = ""
 ) -> Fragment:
-    """The fragment that reads a table: the shards that `route` says, the columns that the statement mentions.
+    """Return a fragment that reads a table's mentioned columns from the shards in `route`.
 
-    Measured on TPC-H, naming the columns saves DuckDB half of what planning a union of four shards costs.
+    On TPC-H, listing the columns halves DuckDB's time to plan a union of four shards.
     """
-    # An empty set of shards still needs the table's columns: one shard is read, and the conditions let nothing through.
+    # Even an empty route needs the table's columns, so read one shard, whose rows all fail the conditions.
     shards = route.shards or (0,)
     columns = needed_columns(route.table, mentioned)
     return Fragment(
@@ -39,23 +38,23 @@ def table_fragment(
 
 
 def needed_columns(table: Table, mentioned: frozenset[str] | None) -> str:
-    """A select list of the columns of a table whose names are mentioned; all of them if `mentioned` is None."""
+    """Return a select list of a table's mentioned columns, or of all columns if `mentioned` is None."""
     if mentioned is None:
         return "*"
     needed = [column.name for column in table.columns if column.name.lower() in mentioned]
     if len(needed) == len(table.columns):
         return "*"
-    # count(*) needs rows, but no column of them.
+    # count(*) needs rows but mentions no column.
     return ", ".join(quote_identifier(name) for name in needed or [table.columns[0].name])
 
 
 def mentioned_names(
     analysis: Analysis, is_harmless: Callable[[exp.Star], bool] | None = None
 ) -> frozenset[str] | None:
-    """Every name in a statement, in lower case; None if it may mean columns that it does not name.
+    """Return every lowercase name in a statement, or None if it may use columns without naming them.
 
-    It is the statement's words that count, not what they mean in it: a name too many costs a little, one too few would
-    be wrong. is_harmless: whether a star uses no column of a table, if the caller knows better.
+    All words count, whatever their role: an extra name is cheap, whereas a missing one would be wrong. `is_harmless`
+    overrides the test for whether a star uses no table column.
     """
     root = analysis.root
     if not isinstance(root, (exp.Select, exp.SetOperation, exp.Pivot, exp.Update, exp.Delete)):
@@ -70,13 +69,13 @@ def mentioned_names(
         if isinstance(node, exp.Anonymous) and str(node.this).upper() == "COLUMNS":
             return None
     if any(one.alias and isinstance(one.this, exp.Table) for one in root.find_all(exp.Subquery)):
-        return None  # A join in parentheses, whose name may mean its whole row.
+        return None  # The alias of a parenthesized join may refer to its whole row.
     names = {
         lexeme.identifier.lower()
         for lexeme in significant(analysis.text)
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
     }
-    # The name of a table alone may mean its whole row.
+    # A bare table name may refer to its whole row.
     alone = {column.name.lower() for column in root.find_all(exp.Column) if not column.table}
     alone.update(receivers(root))
     whole = [ref.table for ref in analysis.refs if ref.name.lower() in alone]
@@ -84,7 +83,7 @@ def mentioned_names(
 
 
 def _names_its_columns(pivot: exp.Pivot) -> bool:
-    """Whether a PIVOT has a GROUP BY or reads a subquery. Otherwise it groups by all other columns of its table."""
+    """Return whether a PIVOT has GROUP BY or reads a subquery. Otherwise it groups by all other table columns."""
     source = pivot.this or pivot.parent
     return bool(pivot.args.get("group")) or (
         isinstance(source, exp.Subquery) and isinstance(source.this, exp.Select)
@@ -92,7 +91,7 @@ def _names_its_columns(pivot: exp.Pivot) -> bool:
 
 
 def _means_no_column(star: exp.Star) -> bool:
-    """Whether it only asks for rows, or for the columns of subqueries."""
+    """Return whether a star needs no columns, or only those of subqueries."""
     around = star.parent
     return asks_for_rows(star) or (
         isinstance(around, exp.Select)
@@ -103,7 +102,7 @@ def _means_no_column(star: exp.Star) -> bool:
 
 
 def asks_for_rows(star: exp.Star) -> bool:
-    """Whether it is that of `count(*)` or `EXISTS (SELECT * FROM …)`."""
+    """Return whether a star is in `count(*)` or `EXISTS (SELECT * FROM …)`, and so needs no columns."""
     around = star.parent
     if not isinstance(around, exp.Select):
         return isinstance(around, exp.Count)
@@ -114,7 +113,7 @@ def asks_for_rows(star: exp.Star) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Replacement:
-    """A span of the statement's text, and what stands there in the merge SQL."""
+    """A `Replacement` gives the merge SQL for one span of the statement's text."""
 
     start: int
     end: int
@@ -129,9 +128,9 @@ def gather(
     pushed: Sequence[Replacement] = (),
     portable: Portable | None = None,
 ) -> Plan:
-    """The plan that runs the text over fragments.
+    """Return the plan that runs the statement's text over fragments.
 
-    pushed: subqueries that go under the shards as a whole. portable: given if the shards are to filter their rows.
+    `pushed` are subqueries that are pushed down whole. `portable` enables filter pushdown to the shards.
     """
     replacements = list(pushed)
     mentioned = mentioned_names(analysis)
@@ -144,7 +143,7 @@ def gather(
         number += 1
         name = f"fragment_{number}"
         start, opening = _opening(analysis.text, ref)
-        if opening:  # It means all columns and rows.
+        if opening:  # SUMMARIZE and TABLE use all columns and rows.
             fragment = table_fragment(name, routes[ref], None)
         else:
             where = _where(analysis, ref, portable) if portable else ""
@@ -169,7 +168,7 @@ def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
 
 
 def _opening(text: str, ref: TableRef) -> tuple[int, str]:
-    """Where a replacement begins, and its first words: behind SUMMARIZE and TABLE stands a name or a query."""
+    """Return a replacement's start offset and prefix, since SUMMARIZE and TABLE need a name or a whole query."""
     before = next((lexeme for lexeme in reversed(significant(text)) if lexeme.end <= ref.start), None)
     if before is None or before.upper not in ("SUMMARIZE", "TABLE"):
         return ref.start, ""
@@ -177,10 +176,10 @@ def _opening(text: str, ref: TableRef) -> tuple[int, str]:
 
 
 def _needs_shields(analysis: Analysis) -> bool:
-    """Whether the first rows of a FULL JOIN may be asked for.
+    """Return whether a query combines FULL JOIN with LIMIT or FETCH, and so needs optimization fences.
 
-    DuckDB 2.0.0 pushes what it learns of these into the scans below the join. A row that is left out there shows up as
-    an unmatched row of the other side: a wrong answer, seldom with one table, often with several shards.
+    DuckDB 2.0.0 pushes top-N filters into the scans below the join. A row dropped there leaves its partner on the other
+    side unmatched. This wrong result is rare with one table, but common with several shards.
     """
     joins = analysis.root.find_all(exp.Join)
     is_full = any(join.side.upper() == "FULL" for join in joins)
@@ -188,11 +187,11 @@ def _needs_shields(analysis: Analysis) -> bool:
 
 
 def _shielded(fragment: Fragment, alias: str | None) -> tuple[str | FragmentSlot, ...]:
-    """A fragment into whose scans nothing is pushed."""
+    """Wrap a fragment in a materialized CTE, which blocks pushdown into its scans."""
     named = "" if alias is None else f" AS {quote_identifier(alias)}"
     return "(WITH shielded AS MATERIALIZED ", FragmentSlot(fragment), f" FROM shielded){named}"
 
 
 def over_views(text: str, version: int, reason: str) -> Plan:
-    """The plan that runs the text unchanged over the gateway's views."""
+    """Return the plan that runs the text unchanged over the gateway's views."""
     return Plan(Tier.GATHER, reason, (), version, merge=(text,))

@@ -1,12 +1,12 @@
-"""How each aggregate function is merged from parts: by value, by state, or not at all.
+"""This module defines how each aggregate's partial results merge: by value, by state, or not at all.
 
-DuckDB lets the state of an aggregate travel (`sum(x) EXPORT_STATE`), so one rule merges nearly all of them:
-`finalize(combine_aggr(state))`. The commonest are merged from plain values, which DuckDB computes faster (measured on
-TPC-H query 1: 1.06 times one database, 1.43 times with states). For the others the rows come to the gateway.
-Promises: every aggregate function of DuckDB is listed here under each of its names, and a name that is not listed is
-treated as one that needs all rows. The list was checked function by function against one DuckDB, shards without rows
-included.
-Leaves to others: finding the aggregates of a statement (`aggregate.py`), the SQL around them (`split.py`).
+DuckDB can export aggregate states (`sum(x) EXPORT_STATE`), so `finalize(combine_aggr(state))` merges nearly all
+aggregates. The most common merge from plain values, which is faster: TPC-H query 1 takes 1.06 times as long as on one
+database, against 1.43 with states. The rest need their input rows at the gateway.
+
+Every DuckDB aggregate is listed under all its names, and an unlisted name is assumed to need all rows. Each entry was
+checked against a single DuckDB database, also with empty shards. `aggregate.py` finds a statement's aggregates, and
+`split.py` builds the surrounding SQL.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ BY_VALUE = {
     **dict.fromkeys(("sum", "count", "count_star", "count_if", "countif"), "sum"),
     **{name: name for name in ("min", "max", "bool_and", "bool_or", "bit_and", "bit_or", "bit_xor")},
 }
-"""The merged value is this aggregate of the parts' values."""
+"""This maps each aggregate to the aggregate that merges its partial values."""
 
 MEANS = frozenset({"avg", "mean"})
-"""By value, as a sum and a count, where that rounds as DuckDB does; by state otherwise."""
+"""These merge from a sum and a count where that rounds as DuckDB does, and otherwise by state."""
 
 _OF_DOUBLES = frozenset(
     {
@@ -40,7 +40,7 @@ _OF_DOUBLES = frozenset(
         *("fsum", "kahan_sum", "sumkahan", "favg", "product"),
     }
 )
-"""By state; they take nothing but numbers cast to DOUBLE."""
+"""These merge by state, and cast all their arguments to DOUBLE."""
 
 _EXTREMES = frozenset(
     {
@@ -49,13 +49,13 @@ _EXTREMES = frozenset(
         *("arg_min", "argmin", "min_by", "arg_min_null", "arg_min_nulls_last"),
     }
 )
-"""By state; they pick one of the rows."""
+"""These merge by state, and return a value from one input row."""
 
 _OF_ANY = _EXTREMES | {"median", "approx_count_distinct"}
-"""By state; their arguments stay of their own types."""
+"""These merge by state, and keep their argument types."""
 
 _QUANTILES = frozenset({"quantile", "quantile_cont", "quantile_disc"})
-"""By state; their second argument is a constant."""
+"""These merge by state, and have a constant second argument."""
 
 BY_STATE = frozenset(
     {
@@ -74,35 +74,35 @@ _BY_ROWS = {
     "reservoir_quantile": _NO_STATE,
     "combine_aggr": "merges partial states itself",
 }
-"""Why the rows come to the gateway."""
+"""This maps each unmergeable aggregate to the reason why its rows go to the gateway."""
 
 AGGREGATES = frozenset({*BY_VALUE, *BY_STATE, *_BY_ROWS})
-"""All that DuckDB has built in."""
+"""These are all of DuckDB's built-in aggregates."""
 
 HOLISTIC = _QUANTILES | {"median", "mad"}
-"""By state, but the state keeps every value."""
+"""These merge by state, but the state contains every input value."""
 
 _WITH_COUNT = _EXTREMES | {"min", "max"}
-"""Functions that give a list of the n best if they are given an n; that form has no state."""
+"""Given an extra argument n, these return the top n values. That form has no exportable state."""
 
 IDEMPOTENT = _EXTREMES | {"min", "max", "bool_and", "bool_or", "bit_and", "bit_or"}
-"""Functions for which a value that comes again changes nothing: DISTINCT need not look across shards."""
+"""Duplicates do not affect these functions, so DISTINCT need not span shards."""
 
 ORDERLESS = frozenset(BY_VALUE) - {"sum"}
-"""Functions whose ORDER BY changes nothing. A sum of floating-point numbers depends on it in its last digits."""
+"""ORDER BY does not affect these functions. It does affect the last digits of a floating-point sum."""
 
 _NARROW_NUMBER = re.compile(r"U?(?:TINY|SMALL|BIG)?INT|U?INTEGER|FLOAT|DOUBLE")
-"""Types whose sum cannot overflow where their average does not."""
+"""For these types, the sum overflows only if the average would."""
 
 _DECIMAL = re.compile(r"DECIMAL\((\d+),(\d+)\)")
 _DIGITS_THAT_FIT = 28
-"""Precision and scale of a decimal together, so that ten thousand million of them, unscaled, fit into 38 digits."""
+"""If a decimal's precision plus scale is at most this, ten billion unscaled values sum within 38 digits."""
 
 
 def are_hidden(functions: Mapping[str, Function]) -> bool:
-    """Whether a macro has the name of a function that merging calls and the statement does not: it would be called.
+    """Return whether a user macro shadows a function that the merge SQL may introduce.
 
-    Where the statement itself calls a macro, nothing of it is pushed (`block.py`).
+    A block that calls a macro itself is never pushed down (`block.py`).
     """
     called = ("sum", "count", "finalize", "combine_aggr", "to_aggregate_state")
     return any(name in functions and functions[name].kind == "macro" for name in called)
@@ -110,10 +110,11 @@ def are_hidden(functions: Mapping[str, Function]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class TwoSteps:
-    """How one aggregate is computed: the SQL of its parts (tables under the statement's names), and of merging them.
+    """`TwoSteps` describes the two-phase computation of one aggregate.
 
-    exported: whether the parts are states. merge: a template in which {0}, {1} stand for the parts. restored: a
-    template of the state that {0} was before it travelled as a plain value; None if it can be no other than exported.
+    `parts` are the partial aggregates, which use the statement's table names, and are states if `exported`. `merge` is
+    a template with {0} and {1} for the parts. `restored` is a template that rebuilds a state from its plain value {0},
+    or None if that is impossible.
     """
 
     parts: tuple[exp.Expr, ...]
@@ -122,19 +123,19 @@ class TwoSteps:
     restored: str | None = None
 
     def merged(self, names: Sequence[str]) -> exp.Expr:
-        """The merging expression over parts of these names."""
+        """Return the merge expression over partial columns with these names."""
         return sqlglot.parse_one(self.merge.format(*names), read=DIALECT)
 
 
 def plain_call(aggregate: exp.Expr) -> exp.Expr:
-    """The call of the function, without FILTER and what sqlglot puts around `any_value`."""
+    """Return the bare call, without FILTER or the wrapper that sqlglot puts around `any_value`."""
     while isinstance(aggregate, (exp.Filter, exp.IgnoreNulls)):
         aggregate = aggregate.this
     return aggregate
 
 
 def needs_rows(aggregate: exp.Expr) -> str | None:
-    """Why an aggregate cannot be merged from parts; None if it can."""
+    """Return why an aggregate cannot be merged from partial results, or None if it can."""
     call = plain_call(aggregate)
     name = function_name(call)
     if name is None or isinstance(call, exp.WithinGroup):
@@ -153,22 +154,22 @@ def needs_rows(aggregate: exp.Expr) -> str | None:
 
 
 def has_count(name: str, arguments: int) -> bool:
-    """Whether it is a minimum or maximum with one argument more than its plain form."""
+    """Return whether a call is the top-n form of a minimum or maximum, which has one extra argument."""
     return name in _WITH_COUNT and arguments > (1 if name in ("min", "max") else 2)
 
 
 @dataclass(frozen=True, slots=True)
 class Kinds:
-    """The types of an aggregate's result and of its telling arguments."""
+    """These are the types of an aggregate's result and of its `telling_arguments`."""
 
     result: str
     arguments: tuple[str, ...] = ()
 
 
 def two_steps(aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, kinds: Kinds) -> TwoSteps:
-    """The two steps of an aggregate that can be merged.
+    """Split a mergeable aggregate into its partial and merge phases.
 
-    others: all aggregates of its block. grouped: whether the block has groups.
+    `others` are all aggregates of its block, and `grouped` is true if the block has grouping keys.
     """
     call = plain_call(aggregate)
     name = function_name(call) or ""
@@ -192,9 +193,9 @@ def two_steps(aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, ki
 
 
 def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = ()) -> str | None:
-    """A template that makes a state again of the plain value {0}; None if DuckDB does not say what it takes for that.
+    """Return a template that rebuilds a state from the plain value {0}, or None if its signature is unknown.
 
-    DuckDB must be told the types to which it has cast the arguments, and the arguments that are constants.
+    DuckDB needs the argument types after its implicit casts, and the values of constant arguments.
     """
     constants = ""
     if name in _OF_DOUBLES:
@@ -212,17 +213,17 @@ def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = (
 
 
 def _verbatim(sql: str) -> str:
-    """A text as it stands in a template: the values of an ENUM and the fields of a STRUCT may have braces."""
+    """Escape braces for a template, since ENUM labels and STRUCT fields may contain them."""
     return sql.replace("{", "{{").replace("}", "}}")
 
 
 def telling_arguments(aggregate: exp.Expr) -> list[exp.Expr]:
-    """The arguments of an aggregate if their types decide on its two steps."""
+    """Return an aggregate's arguments if their types affect how it is merged."""
     return [] if function_name(plain_call(aggregate)) in BY_VALUE else arguments_of(aggregate)
 
 
 def arguments_of(aggregate: exp.Expr) -> list[exp.Expr]:
-    """The arguments of an aggregate, DISTINCT and ORDER BY left out."""
+    """Return an aggregate's arguments without DISTINCT and ORDER BY."""
     found: list[exp.Expr] = []
     for child in plain_call(aggregate).iter_expressions():
         found += child.expressions if isinstance(child, exp.Distinct) else [child]
@@ -230,7 +231,7 @@ def arguments_of(aggregate: exp.Expr) -> list[exp.Expr]:
 
 
 def _shares_its_parts(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
-    """Whether DuckDB itself divides a sum by a count: it does so where that saves it an aggregate (EXPLAIN (SQL))."""
+    """Return whether DuckDB rewrites an average as sum / count to save an aggregate, as EXPLAIN (SQL) shows."""
     argument = arguments_of(aggregate)
     for other in others:
         call = plain_call(other)
@@ -244,10 +245,10 @@ def _shares_its_parts(aggregate: exp.Expr, others: Sequence[exp.Expr]) -> bool:
 
 
 def average(kind: str, *, divides: bool) -> str | None:
-    """An average as DuckDB computes it, from the sum {0} and the number {1} of values of this type, or None.
+    """Return a template that reproduces DuckDB's average from the sum {0} and count {1}, or None.
 
-    divides: DuckDB divides the sum, a fraction, for decimals too. Otherwise it divides the unscaled sum, which rounds
-    once and not twice, so that the last digit may differ.
+    `divides` means that DuckDB divides the fractional sum even for decimals. Otherwise it divides the unscaled sum,
+    which rounds once instead of twice, so the last digit may differ.
     """
     decimal = _DECIMAL.fullmatch(kind)
     if _NARROW_NUMBER.fullmatch(kind) or (decimal is not None and divides):
@@ -259,7 +260,7 @@ def average(kind: str, *, divides: bool) -> str | None:
 
 
 def _same_call(aggregate: exp.Expr, function: type[exp.Func]) -> exp.Expr:
-    """An average with another function over the same argument and the same FILTER."""
+    """Replace an average with another function of the same argument and FILTER."""
     if isinstance(aggregate, exp.Filter):
         return exp.Filter(this=_same_call(aggregate.this, function), expression=aggregate.expression.copy())
     return function(this=arguments_of(aggregate)[0].copy())

@@ -1,7 +1,7 @@
-"""Aggregating subqueries that go under the shards, while the rest of the statement is gathered.
+"""This module pushes aggregating subqueries down to the shards while the rest of a statement is gathered.
 
-A subquery's place in the text is the innermost parenthesis that begins with SELECT and holds exactly its tables; that
-it is the subquery is checked with DuckDB's own parser, and that it depends on nothing outside by binding it alone.
+A subquery's span is the innermost parenthesized SELECT that contains exactly its tables. DuckDB's parser confirms the
+match, and binding the span alone proves that it is uncorrelated.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .split import PushedBlock, push_block
 
 
 def push_subqueries(query: Query, binder: Binder) -> list[Replacement]:
-    """The subqueries that can be pushed, outermost first, with the merge SQL that takes their place."""
+    """Return the merge SQL replacements for the subqueries that can be pushed down, outermost first."""
     analysis = query.analysis
     found: list[Replacement] = []
     for select in analysis.root.find_all(exp.Select):
@@ -36,7 +36,7 @@ def push_subqueries(query: Query, binder: Binder) -> list[Replacement]:
 
 
 def _aggregates(select: exp.Select) -> bool:
-    """Whether a SELECT makes fewer rows of many: only then is anything gained."""
+    """Return whether a SELECT aggregates. Only then does pushdown pay off."""
     if select.args.get("group") is not None:
         return True
     return any(projection.find(exp.AggFunc) is not None for projection in select.expressions)
@@ -48,7 +48,7 @@ def _refs_inside(analysis: Analysis, select: exp.Select) -> list[TableRef]:
 
 
 def _span_of(analysis: Analysis, refs: list[TableRef]) -> tuple[int, int] | None:
-    """The span of the innermost `(SELECT …)` that holds these references and no others, parentheses left out."""
+    """Return the span inside the innermost `(SELECT …)` that contains exactly these references, or None."""
     if not refs:
         return None
     starts = {ref.start for ref in refs}
@@ -63,6 +63,6 @@ def _span_of(analysis: Analysis, refs: list[TableRef]) -> tuple[int, int] | None
             return None
         start, end = lexemes[index + 1].start, lexemes[closing - 1].end
         if all(start <= at < end for at in starts) and not any(start <= at < end for at in others):
-            # Later parentheses that qualify lie inside earlier ones.
+            # Later matches are nested inside earlier ones.
             best = (start, end)
     return best

@@ -1,8 +1,7 @@
-"""Statements as sqlglot parses them, if that does not take longer than planning could save.
+"""This module parses statements with sqlglot, unless that would cost more than planning could save.
 
-sqlglot copies or examines what stands before each subscript and each call by a dot, so that a chain of these takes
-time that grows with the square of its length, or faster. Nothing can cancel that. So the lexemes are counted before.
-Promises: a text that is parsed takes time in proportion to its length.
+sqlglot copies or inspects the operand before each subscript and dot call, so a chain of them takes at least quadratic
+time, and cannot be canceled. Counting lexemes first ensures that any accepted text parses in linear time.
 """
 
 from __future__ import annotations
@@ -20,15 +19,15 @@ from ..parser.lexer import Kind, Lexeme, scan, significant
 from ..parser.references import ENDS_CLAUSE
 
 DIALECT = "duckdb"
-# What sqlglot cannot parse is run by DuckDB as it stands: nothing that a user should be warned of.
+# DuckDB runs unchanged whatever sqlglot cannot parse, so users need no warning.
 logging.getLogger("sqlglot").setLevel(logging.ERROR)
 
 _SHORT_TEXT = 100
-"""Characters. In so few nothing can be repeated too often."""
+"""A text of at most this many characters cannot be expensive to parse."""
 _MOST_OPEN = 100
-"""Of parentheses, brackets and braces."""
+"""Parentheses, brackets and braces may nest this deep."""
 _MOST_REPEATED = 10_000
-"""Lexemes that are gone through once more for what stands behind them. Each takes some 10 microseconds."""
+"""sqlglot may revisit this many lexemes for subscripts and dot calls, at about 10 microseconds each."""
 
 
 _OPENING = frozenset({"(", "[", "{", "CASE"})
@@ -37,31 +36,31 @@ _BEFORE_CONDITION = frozenset({"WHERE", "ON", "AND", "OR", "("})
 _BEGINS_JOIN = frozenset({"JOIN", "INNER", "LEFT", "CROSS", "SEMI", "ANTI"})
 _AFTER_CONDITION = ENDS_CLAUSE | _BEGINS_JOIN | {"AND", "OR", ")", ",", ";", "SELECT"}
 _MOST_BOUNDARIES = 6
-"""How many possible starts, and how many ends, of a condition are tried."""
+"""This many candidate starts, and as many ends, are tried for a condition."""
 
 
 class DollarParameters(DuckDB):
-    """DuckDB's dialect without dollar-quoted strings: to sqlglot, `$1,$` in `IN ($1,$2)` is the beginning of one."""
+    """This DuckDB dialect has no dollar-quoted strings, since sqlglot reads `$1,$` in `IN ($1,$2)` as one."""
 
     class Tokenizer(DuckDB.Tokenizer):
-        """Takes each dollar for a parameter's."""
+        """This tokenizer treats each dollar sign as the start of a parameter."""
 
         HEREDOC_STRINGS: ClassVar = []
 
 
 def parse(text: str, dialect: type[DuckDB] | None = None) -> exp.Expr | None:
-    """The one statement that `text` is; None if sqlglot cannot tell, or would take too long."""
+    """Parse a single statement, or return None if sqlglot fails or would take too long."""
     if len(text) > _SHORT_TEXT and _is_costly(significant(text)):
         return None
     try:
         statements = sqlglot.parse(text, read=dialect or _dialect_of(text))
-    except (SqlglotError, RecursionError, ValueError, IndexError):  # An IndexError for `SHOW ALL`.
+    except (SqlglotError, RecursionError, ValueError, IndexError):  # `SHOW ALL` raises IndexError.
         return None
     return statements[0] if len(statements) == 1 else None
 
 
 def condition_span(text: str, condition: exp.Expr) -> tuple[int, int] | None:
-    """Where a condition of a parsed statement is in its text; None if it is not found.
+    """Return a parsed condition's span in the statement's text, or None if it is not found.
 
     sqlglot records only the positions of names and literals, so the spans around these are parsed until one matches.
     """
@@ -87,9 +86,9 @@ def _dialect_of(text: str) -> str | type[DollarParameters]:
 
 
 def _is_costly(lexemes: list[Lexeme]) -> bool:
-    """Whether a text nests too deep, or has too much before subscripts and calls by a dot."""
+    """Return whether a text nests too deeply, or has too many lexemes before subscripts and dot calls."""
     opened: list[int] = []
-    begin = repeated = 0  # Where the operand begins that a subscript would be behind.
+    begin = repeated = 0  # `begin` is the start of the current operand.
     before = ["", ""]
     for at, lexeme in enumerate(lexemes):
         mark = lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper

@@ -1,8 +1,9 @@
-"""Plans as values: fragments, the SQL that merges them, and the reason for every choice.
+"""This module defines plans: fragments, the SQL that merges them, and the reason for each choice.
 
 A *fragment* is a relation: the part of a query that one node can answer alone, once per shard. The merge SQL is
-ordinary SQL over fragments. A *move* brings rows of other shards to the shards of a fragment, which then reads them as
-one more relation. How a fragment binds, inlined over attached files or streamed from another node, is not in the plan.
+ordinary SQL over fragments. A *move* is an exchange, such as a shuffle or broadcast, that delivers rows to a fragment's
+shards as another relation. The plan does not say whether a fragment is inlined over attached files or streamed from
+another node.
 """
 
 from __future__ import annotations
@@ -24,11 +25,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class TableRoute:
-    """The shards of one table that a statement can touch, and why.
+    """A `TableRoute` lists the shards of one table that a statement may touch, and why.
 
-    shards: numbers of the table's own shards, ascending. name: as the statement calls the table. left_out: (shard of
-    the database, number of changes) for each shard that its statistics rule out; they do until it is changed again.
-    provisional: statistics may rule out others in a moment, or for other values of parameters.
+    - `name` is the table's name or alias in the statement, and `shards` are ascending table shard numbers.
+    - `left_out` has (database shard, write count) for each shard pruned by statistics, valid until its next write.
+    - `provisional` means that statistics may prune other shards soon, or for other parameter values.
     """
 
     table: Table
@@ -41,39 +42,39 @@ class TableRoute:
 
 @dataclass(frozen=True, slots=True)
 class TableSlot:
-    """A place in a fragment's SQL where the name of a table's shard goes."""
+    """This placeholder in a fragment's SQL stands for a table's name on a shard."""
 
     table: Table
 
 
 class MoveKind(StrEnum):
-    """What of a relation is moved, and where to."""
+    """These are the kinds of exchange."""
 
     BROADCAST = "broadcast"
-    """All rows, to every shard of the fragment that reads them."""
+    """All rows go to every shard of the consuming fragment."""
     REPARTITION = "repartition"
-    """Each row to the one shard where its partners are."""
+    """Each row is shuffled to the one shard that has its matching rows."""
     KEYS = "reduction"
-    """The distinct join keys, so that a larger relation leaves behind the rows that have no partner."""
+    """The distinct join keys are broadcast, for a semi-join reduction of a larger relation."""
     GATHER = "gather"
-    """All rows, to one shard."""
+    """All rows go to one shard."""
     MATERIALIZE = "materialization"
-    """None: each shard keeps its own rows for several fragments."""
+    """No rows move: each shard materializes its own rows for several fragments."""
 
     @property
     def copies(self) -> bool:
-        """Whether every destination gets every row."""
+        """Return whether every destination gets every row."""
         return self in (MoveKind.BROADCAST, MoveKind.KEYS)
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """Rows that are brought to the shards of another fragment before it runs.
+    """A `Move` is an exchange that delivers the rows of `source` to another fragment before that runs.
 
-    name: as EXPLAIN calls the moved relation. source: the fragment whose rows move. destinations: shards of the
-    fragment that reads them. number_sql: for REPARTITION, an INTEGER expression over columns of the source, which is
-    the destination of a row. rows, bytes: estimated, of the rows that leave the source, each counted as often as it is
-    sent. is_repeatable: every evaluation of the source gives the same rows.
+    - `name` labels the relation in EXPLAIN, and `destinations` are the consuming fragment's shards.
+    - `number_sql` is, for REPARTITION, an INTEGER expression that computes a source row's destination.
+    - `rows` and `bytes` estimate the data that leaves the source, counting every copy sent.
+    - `is_repeatable` means that every evaluation of the source gives the same rows.
     """
 
     name: str
@@ -87,7 +88,7 @@ class Move:
     is_repeatable: bool = False
 
     def describe(self) -> str:
-        """What moves, from where to where, how much, and why: one line for EXPLAIN."""
+        """Return an EXPLAIN line with the exchange's source, destinations, size and reason."""
         what = ", ".join(dict.fromkeys(route.name for route in self.source.routes)) or self.source.name
         if self.kind is MoveKind.MATERIALIZE:
             return f"{self.name}: {self.kind} of {what} on {_numbers(self.destinations)} ({self.reason})"
@@ -110,32 +111,29 @@ def _numbers(shards: Sequence[int]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class MoveSlot:
-    """A place in a fragment's SQL where a moved relation goes."""
+    """This placeholder in a fragment's SQL stands for an exchange's output."""
 
     move: Move
 
 
 @dataclass(frozen=True, slots=True)
 class PlaceSlot:
-    """A place in a fragment's SQL where the number of the shard goes that runs it."""
+    """This placeholder in a fragment's SQL stands for the number of the executing shard."""
 
 
 Piece = str | TableSlot | MoveSlot | PlaceSlot
-"""A part of a fragment's SQL."""
+"""A fragment's SQL is a sequence of text and placeholders."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fragment:
-    """A relation that each of its shards can answer alone, once the moves in it are done.
+    """A `Fragment` is a relation that each of its shards can compute alone, once its exchanges are done.
 
-    name: as the merge SQL and EXPLAIN call it. pieces: SQL text with slots for tables and for moved relations. shards:
-    shard numbers of the tables in it (they are co-located), ascending; (0,) if it reads reference tables only.
-    states: of its
-    columns, those that are states of aggregates and could travel as plain values: the column, and a template that makes
-    the state of the value again.
-
-    The fragments of a bound plan have a row_type, which is a query with their columns, and their shards are those of
-    the database. rows, bytes: estimated, of all shards together, for EXPLAIN.
+    - `name` identifies it in the merge SQL and EXPLAIN, and `pieces` is its SQL with placeholders.
+    - `shards` are the ascending shard numbers of its co-located tables, or (0,) for only reference tables.
+    - `states` has (column, restoring template) for the aggregate states that can be sent as plain values.
+    - `row_type` is set in bound plans, as a query with the same columns. `shards` are then database shards.
+    - `rows` and `bytes` are estimated totals over all shards, for EXPLAIN.
     """
 
     name: str
@@ -154,7 +152,7 @@ class Fragment:
         moved: Callable[[Move], str] = lambda move: move.name,
         shard: int | None = None,
     ) -> str:
-        """Its text with every table's name as `name_of` gives it, and every moved relation's as `moved` does."""
+        """Render the SQL, naming tables with `name_of` and exchange outputs with `moved`."""
         parts: list[str] = []
         for piece in self.pieces:
             if isinstance(piece, TableSlot):
@@ -166,16 +164,16 @@ class Fragment:
         return "".join(parts)
 
     def moves(self) -> tuple[Move, ...]:
-        """The moves that this fragment reads, in the order of its text, each once."""
+        """Return the distinct exchanges that this fragment reads, in text order."""
         found = {piece.move.name: piece.move for piece in self.pieces if isinstance(piece, MoveSlot)}
         return tuple(found.values())
 
     def collates(self) -> bool:
-        """Whether its text may give a column a collation, which no stream brings along."""
+        """Return whether the SQL may give a column a collation, which streaming would lose."""
         return any(isinstance(piece, str) and "COLLATE" in piece.upper() for piece in self.pieces)
 
     def place(self, shard: int) -> int:
-        """The number of the database's shard that runs the fragment's shard of this number; −1: reference."""
+        """Translate one of the fragment's shard numbers to a database shard. The reference shard is −1."""
         if self.row_type:
             return shard
         for table in (piece.table for piece in self.pieces if isinstance(piece, TableSlot)):
@@ -186,7 +184,7 @@ class Fragment:
 
 @dataclass(frozen=True, slots=True)
 class FragmentSlot:
-    """A place in the merge SQL where a fragment goes. alias: the name to give it there, if the text gives none."""
+    """This placeholder in the merge SQL stands for a fragment. `alias` is added if the text has none."""
 
     fragment: Fragment
     alias: str | None = None
@@ -194,17 +192,18 @@ class FragmentSlot:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """How to run one query.
+    """A `Plan` describes how to run one query, and is valid only for `catalog_version`.
 
-    shard: for ROUTE, the database's shard that gets the user's own text (−1: any node's reference shard).
-    merge: for SPLIT and GATHER, the merge SQL with slots. Empty for LOCAL and ROUTE, which run the text as it is.
-    catalog_version: the plan is good only for this version of the catalog. names: what the result columns must be
-    called, where the merge SQL would call them otherwise. reads_more: whether the merge SQL names more relations than
-    its fragments, such as views, which may read any table. estimate: of the groups or rows of the whole query, if the
-    plan was chosen by it. is_bound: it was made of DuckDB's bound plan, and has the values of the parameters in it.
-    hints: how the query could move less, for EXPLAIN. copies: fragments that each take the place of one distributed
-    table, for merge SQL that reads it through its view. needs_statistics: DuckDB must know the distinct values of the
-    rows that move to order their joins, so they are stored in tables. filters: those of its table references.
+    - `shard` is, for ROUTE, the database shard that runs the user's SQL (−1: any node's reference shard).
+    - `merge` is the merge SQL for SPLIT and GATHER. It is empty for LOCAL and ROUTE, which run the SQL unchanged.
+    - `names` overrides the result column names where the merge SQL would change them.
+    - `reads_more` means that the merge SQL also uses other relations, such as views, which may read any table.
+    - `estimate` is the query's estimated number of groups or rows, if the choice of plan depended on it.
+    - `is_bound` means that the plan derives from DuckDB's bound plan, and embeds the parameter values.
+    - `hints` tell EXPLAIN's reader how the query could transfer less data.
+    - `copies` are fragments that each replace a distributed table that the merge SQL reads through its view.
+    - `needs_statistics` stores exchanged rows in tables, because DuckDB needs distinct counts to order their joins.
+    - `filters` are the filters of its table references.
     """
 
     tier: Tier
@@ -216,7 +215,7 @@ class Plan:
     names: tuple[str, ...] | None = None
     reads_more: bool = False
     bound: dict[str, str] = field(default_factory=dict, init=False, repr=False, compare=False)
-    """By binding, the one query that it has made of this plan: a plan that is kept is run many times."""
+    """This caches the SQL that each binding generates, since a cached plan runs many times."""
     estimate: Estimate | None = None
     is_bound: bool = False
     hints: tuple[str, ...] = ()
@@ -226,33 +225,33 @@ class Plan:
 
     @property
     def left_out(self) -> tuple[tuple[int, int], ...]:
-        """(shard of the database, number of changes) of the shards left out: with one more change it may be wrong."""
+        """Return (database shard, write count) for the pruned shards. Another write may invalidate the plan."""
         return tuple(pair for route in self.routes for pair in route.left_out)
 
     @property
     def provisional(self) -> bool:
-        """Whether it is not to be kept: in a moment, or for other parameters, other shards may be left out."""
+        """Return whether the plan must not be cached, because pruning may differ soon or for other parameters."""
         return any(route.provisional for route in self.routes)
 
     @property
     def moved_bytes(self) -> int:
-        """About how many go from shard to shard."""
+        """Return the estimated bytes transferred between shards."""
         return sum(move.bytes for move in self.moves())
 
     @property
     def estimated_bytes(self) -> int:
-        """The same, with those that go to the gateway."""
+        """Return the estimated bytes transferred between shards and to the gateway."""
         return self.moved_bytes + sum(fragment.bytes or 0 for fragment in self.fragments())
 
     def fragments(self) -> tuple[Fragment, ...]:
-        """The fragments in the order in which the merge SQL names them, each once, and then the copies."""
+        """Return the distinct fragments in merge SQL order, followed by the copies."""
         found = {
             piece.fragment.name: piece.fragment for piece in self.merge if isinstance(piece, FragmentSlot)
         }
         return (*found.values(), *self.copies)
 
     def moves(self) -> list[Move]:
-        """All of them, each once, and behind the moves that its source reads."""
+        """Return all distinct exchanges, each after those that its source reads."""
         found: dict[str, Move] = {}
 
         def visit(fragment: Fragment) -> None:
@@ -266,7 +265,7 @@ class Plan:
         return list(found.values())
 
     def all_fragments(self) -> list[Fragment]:
-        """The fragments of the merge, and behind them those whose rows are moved."""
+        """Return the merge SQL's fragments, followed by the sources of all exchanges."""
         return [*self.fragments(), *(move.source for move in self.moves())]
 
     def places(self) -> set[int]:
@@ -274,7 +273,7 @@ class Plan:
         return {fragment.place(shard) for fragment in self.all_fragments() for shard in fragment.shards}
 
     def merge_sql(self, bind: Callable[[Fragment], str]) -> str:
-        """The merge SQL with every fragment as `bind` gives it."""
+        """Render the merge SQL, with `bind` supplying the SQL for each fragment."""
         parts: list[str] = []
         for piece in self.merge:
             if isinstance(piece, str):

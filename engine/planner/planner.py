@@ -1,11 +1,11 @@
 """`plan_query()` plans every query, on local shards and on replication groups, in the first stage that can.
 
 1. *Route* sends the user's text to one shard, if that has all the rows.
-2. *Split* pushes a SELECT whose joins are co-located down to the shards, working from its syntax. It is a short way for
-   local shards: their bound plan has a branch for each shard and costs two to four times as much, for each value of the
-   parameters anew (`python -m tests.bench planners`).
+2. *Split* pushes a SELECT whose joins are co-located down to the shards, working from its syntax. It is a fast path for
+   local shards: their bound plan has a branch per shard, costs two to four times as much, and must be rebuilt for each
+   parameter value (`python -m tests.bench planners`).
 3. *Exchange* distributes DuckDB's bound plan, with shuffles and broadcasts. It is the only stage that moves rows
-   between shards. Attached shards skip it, since one DuckDB joins them without copying anything.
+   between shards. Attached shards skip it, since one DuckDB instance joins them without copying anything.
 4. *Gather* runs the user's text over the rows of all shards, which always works.
 
 All stages give the same results.
@@ -57,20 +57,20 @@ class Shards:
     allow: frozenset[Tier] = frozenset(Tier)
     """GATHER is allowed in any case."""
     statistics: Statistics | None = None
-    """Without them, only shard keys prune shards."""
+    """Without statistics, only shard keys prune shards."""
     copies_rows: bool = False
     """Rows are copied to the gateway, so as few as possible should leave a shard."""
     exchanges: Exchanges | None = None
-    """Without them, no row moves between shards."""
+    """Without exchanges, no row moves between shards."""
     remote_sources: Callable[[], Sources] | None = None
     """This is set if the shards are replication groups, whose rows the gateway's views do not have."""
 
 
 @dataclass(frozen=True, slots=True)
 class RoutedShape:
-    """What is remembered of a statement that went to one shard: enough to route its next execution without parsing.
+    """A `RoutedShape` has what is needed to route a single-shard statement again without parsing.
 
-    unique: the key that the comparisons of its one router are about, if that is not the shard key.
+    `unique` is set if its only router compares a unique key instead of the shard key.
     """
 
     routers: tuple[RefRouter, ...]
@@ -78,7 +78,7 @@ class RoutedShape:
     unique: UniqueKey | None = None
 
     def shard(self, parameters: Parameters, literals: Sequence[str] | None) -> int | None:
-        """The shard for these values, or None if they need more than one."""
+        """Return the single shard for these values, or None if the shard key does not determine one."""
         if self.unique is not None:
             return None
         return single_shard([(router.table, router.shards(parameters, literals)) for router in self.routers])
@@ -86,9 +86,9 @@ class RoutedShape:
 
 @dataclass(frozen=True, slots=True)
 class Planned:
-    """A plan; `text` is what it was made from (parameters numbered); `shape` is set if it may be kept.
+    """`Planned` holds a plan, its `text` with numbered parameters, and its `shape` if the route is cacheable.
 
-    routers: what other values of the parameters would have to agree with for the plan to be theirs, too.
+    Other parameter values can reuse the plan if `routers` select the same shards for them.
     """
 
     plan: Plan
@@ -154,7 +154,7 @@ class _Planner:
         query = self._query = _pruned(query, self._parameters, shards.statistics)
         if not may_route or self._is_remote:
             return None
-        # A route that statistics have found is not cached, since the next change may invalidate it.
+        # A route found by statistics is not cached, since the next write may invalidate it.
         self._shape = _by_unique_key(self._routers[0], query.conditions, self._version)
         return _routed(query.routes, self._version)
 
@@ -192,7 +192,7 @@ class _Planner:
         exchanges = self._shards.exchanges
         if exchanges is None or not (self._is_remote or self._joins_streams()):
             return None
-        from .distributed.operators import UnsupportedError  # Late: attached shards never need it.
+        from .distributed.operators import UnsupportedError  # Imported lazily: attached shards never need it.
         from .distributed.planner import plan_bound
 
         try:
@@ -267,12 +267,12 @@ def _pruned(query: Query, parameters: Parameters, statistics: Statistics | None)
 
 
 def _may_route(analysis: Analysis) -> bool:
-    """Whether a text means the same on a shard."""
+    """Return whether a statement means the same on a shard as on the gateway."""
     return not analysis.others and not analysis.uses_row_numbers() and not analysis.tells_its_database()
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
-    """The plan that sends the statement to one shard, if one has everything."""
+    """Return the plan that routes a statement to one shard, or None if no shard has all its rows."""
     shard = single_shard([(route.table, route.shards) for route in routes.values()])
     if shard is None:
         return None
@@ -282,7 +282,7 @@ def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
 def _by_unique_key(
     by_ref: dict[TableRef, RefRouter], conditions: Conditions, version: int
 ) -> RoutedShape | None:
-    """The shape of a statement that names the rows of its one table by a unique key, and not by the shard key."""
+    """Return the shape of a single-table statement that selects by a unique key and not the shard key, or None."""
     ref, router = next(iter(by_ref.items()))
     named = named_key(ref.table, conditions.comparisons[ref]) if len(by_ref) == 1 else None
     if named is None or router.comparisons:
@@ -291,7 +291,7 @@ def _by_unique_key(
 
 
 def _shows_its_text(analysis: Analysis) -> bool:
-    """Whether a result column may be named after what the merge SQL changes: a subquery, or the tables of columns."""
+    """Return whether the merge SQL could change a result column name derived from a subquery or COLUMNS."""
     return any(
         not isinstance(projection, exp.Alias) and projection.find(exp.Select, exp.Columns) is not None
         for select in analysis.root.find_all(exp.Select)

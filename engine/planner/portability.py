@@ -1,4 +1,4 @@
-"""Conditions of a statement in a form that has the same value on a shard."""
+"""This module converts conditions to a form that has the same value on a shard as in the original statement."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from .rewrite.names import is_repeatable
 
 
 def portable_in(analysis: Analysis, binder: Binder) -> Portable:
-    """For the conditions of one statement."""
+    """Return the `Portable` converter for one statement's conditions."""
     is_faithful = binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT))
     return partial(_portable, analysis.text, binder, is_faithful)
 
 
 def _portable(text: str, binder: Binder, is_faithful: bool, condition: exp.Expr) -> exp.Expr | None:
-    """Unless sqlglot writes the statement back faithfully, that is the user's own text."""
+    """Return a pushable form of a condition, or None. It is the user's text unless sqlglot round-trips."""
     if not is_repeatable(condition, binder):
         return None
     if is_faithful:

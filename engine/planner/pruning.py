@@ -1,8 +1,9 @@
-"""Shards that are left out because their statistics say that no row there satisfies the conditions.
+"""This module prunes shards whose statistics show that no row can satisfy a query's conditions.
 
-Promises: a shard is left out only if no row that it had when its statistics were read can satisfy the conditions. What
-was relied on is kept with the route, for whoever runs the plan to check that it still holds.
-Leaves to others: reading statistics (`gateway/statistics.py`), the shard key (`route.py`), keeping plans (`cache.py`).
+The decision holds as of when the statistics were read. The route records what it relied on, and the executor must check
+that this is still current.
+
+`gateway/statistics.py` reads the statistics, `route.py` prunes by shard key, and `cache.py` caches plans.
 """
 
 from __future__ import annotations
@@ -22,17 +23,17 @@ from .statistics import Bounds, ShardBounds, Statistics
 from .unique_keys import named_key, named_values
 
 FEWEST_TO_PLAN_FOR = 16
-"""Of fewer shards none is left out for the value of a parameter.
+"""With fewer shards than this, parameter values are not used for pruning.
 
-What can be left out differs from value to value, so the statement would be planned for each, which costs more than it
-saves: at 8 shards, 19 ms against 8 ms for the plan of all shards that is kept; at 64 shards, 8 ms against 80 ms.
+Pruning by value means planning each execution. That takes 19 ms against 8 ms for a cached all-shard plan at 8 shards,
+but 8 ms against 80 ms at 64 shards.
 """
 
 
 def prune(
     route: TableRoute, comparisons: Sequence[Comparison], parameters: Parameters, statistics: Statistics
 ) -> TableRoute:
-    """The route without the shards on which no row can satisfy all the comparisons."""
+    """Remove from a route the shards on which no row can satisfy all comparisons."""
     if route.table.is_reference or len(route.shards) < 2 or route.left_out:
         return route
     kinds = {column.name.lower(): column.type for column in route.table.columns}
@@ -43,7 +44,7 @@ def prune(
         return route
     known = statistics.bounds(route.table, tuple(wanted))
     if not any(bounds is None or _has_rows(bounds) for bounds in known):
-        # Of an empty table nothing is left out: there is nothing to gain, and its plan is that of the full table.
+        # Do not prune an empty table: nothing is gained, and it gets the same plan as when populated.
         return route
     left_out = {
         shard: bounds
@@ -71,9 +72,9 @@ def prune_by_key(
     *,
     is_alone: bool,
 ) -> TableRoute:
-    """The route without the shards that have none of the values of a unique key which the comparisons leave.
+    """Remove from a route the shards that have none of the unique key values that the comparisons allow.
 
-    is_alone: whether the statement reads no other table, so that its next one needs no plan.
+    `is_alone` means that the statement reads no other table, so its next execution needs no planning.
     """
     named = named_key(route.table, comparisons) if len(route.shards) > 1 else None
     values = None if named is None else named_values(named[1], parameters)
@@ -98,7 +99,7 @@ def prune_by_key(
 def _restrictions(
     comparisons: Sequence[Comparison], kinds: dict[str, str], parameters: Parameters
 ) -> dict[str, Restriction]:
-    """What the comparisons leave of each column that they are about, by its name in lower case."""
+    """Return the values that the comparisons allow, by lowercase column name."""
     predicates: dict[str, list[Predicate]] = {}
     for comparison in comparisons:
         name = comparison.column.lower()
@@ -124,7 +125,7 @@ def _has_rows(shard: ShardBounds) -> bool:
 
 
 def _bounded_type(kind: str) -> KeyType | None:
-    """The type of a column of which DuckDB keeps bounds that mean the same in Python; None for other types."""
+    """Return a column's key type if DuckDB's bounds for it mean the same in Python, otherwise None."""
     found = find_key_type(kind)
     if isinstance(found, (IntegerType, DecimalType, DateType)):
         return found
@@ -132,7 +133,7 @@ def _bounded_type(kind: str) -> KeyType | None:
 
 
 def _can_match(shard: ShardBounds, wanted: dict[str, Restriction], kinds: dict[str, str]) -> bool:
-    """Whether a row of the shard can have, in each of the columns, a value that the restriction leaves."""
+    """Return whether a shard's bounds overlap the restriction on every column."""
     for name, restriction in wanted.items():
         bounds, key_type = shard.columns.get(name), _bounded_type(kinds[name])
         if bounds is not None and key_type is not None and not _overlap(bounds, restriction, key_type):

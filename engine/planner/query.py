@@ -1,4 +1,4 @@
-"""A query as the planner knows it, once it has looked at its tables and conditions."""
+"""This module defines the planner's view of a query after its tables and conditions are analyzed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .plan import TableRoute
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """What a query reads, what its conditions say of that, and which shards each table therefore needs."""
+    """A `Query` holds a query's table references, their conditions, and the shards that each needs."""
 
     analysis: Analysis
     conditions: Conditions

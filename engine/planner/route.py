@@ -1,8 +1,9 @@
-"""Which shards each table reference of a statement needs, and why.
+"""This module selects the shards that each table reference needs, and explains why.
 
-Promises: never too few shards. A reference without a usable condition needs them all. The answer can be worked out
-again for other parameters and literals of the same shape, without parsing again: that is what the plan cache keeps.
-Leaves to others: collecting conditions (`conditions.py`), what a set of shards means for the plan (`planner.py`).
+It never selects too few: a reference without a usable condition needs all shards. A router can be reevaluated for other
+parameters and literals of the same shape without parsing, so the plan cache stores routers.
+
+`conditions.py` collects the conditions, and `planner.py` chooses the plan.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ from .table_filter import TableFilter, table_filter
 
 @dataclass(frozen=True, slots=True)
 class RefRouter:
-    """Works out the shards of one reference. comparisons: those on columns of the shard key, with the key's type."""
+    """A `RefRouter` selects one reference's shards. `comparisons` are (comparison, shard key column, its type)."""
 
     table: Table
     name: str
@@ -30,7 +31,7 @@ class RefRouter:
     filter: TableFilter
 
     def shards(self, parameters: Parameters, literals: Sequence[str] | None = None) -> tuple[int, ...]:
-        """The table's shards for these values, ascending."""
+        """Return the table's shards for these values, in ascending order."""
         if not self.comparisons:
             return tuple(range(self.table.strategy.shard_count))
         predicates: dict[str, list[Predicate]] = {}
@@ -43,12 +44,12 @@ class RefRouter:
         return tuple(sorted(self.table.strategy.shards_for(predicates)))
 
     def route(self, parameters: Parameters) -> TableRoute:
-        """The shards with the reason for them."""
+        """Return the selected shards with their explanation."""
         shards = self.shards(parameters)
         return TableRoute(self.table, self.name, shards, self.reason(shards))
 
     def reason(self, shards: tuple[int, ...]) -> str:
-        """Why these shards, in words."""
+        """Explain the selection of `shards` for EXPLAIN."""
         if self.table.is_reference:
             return "reference table: one copy for all shards"
         if not self.comparisons:
@@ -62,7 +63,7 @@ class RefRouter:
 
 
 def routers(analysis: Analysis, conditions: Conditions) -> dict[TableRef, RefRouter]:
-    """A router for every reference of a statement."""
+    """Build a router for each table reference of a statement."""
     found: dict[TableRef, RefRouter] = {}
     for ref in analysis.refs:
         key = {column.name.lower(): column for column in ref.table.strategy.key}
@@ -78,10 +79,10 @@ def routers(analysis: Analysis, conditions: Conditions) -> dict[TableRef, RefRou
 
 
 def single_shard(needs: Sequence[tuple[Table, tuple[int, ...]]]) -> int | None:
-    """The one shard of the database that has everything these tables need; None if there is none such.
+    """Return the one database shard that has all required rows of these tables, or None.
 
-    Reference tables are everywhere and do not count; −1 means that only they are needed. A table that needs no shard
-    at all (its conditions contradict each other) can be asked anywhere.
+    Reference tables are available everywhere; −1 means that only they are needed. A table with contradictory conditions
+    needs no rows, so any of its shards will do.
     """
     wanted: set[int] = set()
     undecided: Table | None = None
@@ -98,7 +99,7 @@ def single_shard(needs: Sequence[tuple[Table, tuple[int, ...]]]) -> int | None:
         return None
     if wanted:
         number = next(iter(wanted))
-        # The statement must find every table there, also one it needs no row of.
+        # Every table must exist on that shard, even if none of its rows are needed.
         present = all(table.is_reference or number in table.placements for table, _ in needs)
         return number if present else None
     if undecided is not None:

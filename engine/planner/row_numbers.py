@@ -1,10 +1,10 @@
-"""`rowid`: a statement in words that number the rows of tables, where DuckDB numbers those of shards.
+"""This module rewrites `rowid` to be unique within a table, whereas DuckDB's is unique only within a shard.
 
-A row's number is DuckDB's on its shard, plus `SHARD_STEP` for each shard before it. Numbers without gaps would be
-nearer to those of one DuckDB, but every insert would give them to other rows than those of which they were read.
-Promises: `*` has no more columns than before. The table that a change is about is left as it is written.
-Leaves to others: where the rows of a shard are read from, and the numbers of that table
-(`executor/dml/computed_rows.py`).
+A rowid is DuckDB's rowid plus `SHARD_STEP` times the shard number. Gapless numbers would be closer to plain DuckDB, but
+every insert would reassign rowids that clients have already read.
+
+The rewrite adds no column to `*`, and leaves the target of a write unchanged; `executor/dml/computed_rows.py` numbers
+that. The caller supplies each shard's relation.
 """
 
 from __future__ import annotations
@@ -21,26 +21,26 @@ from ..types import quote_identifier
 from .analysis import Analysis, TableRef, analyse
 
 SHARD_STEP = 10**12
-"""The numbers of 4,096 shards stay below 2**53, and below those that DuckDB gives rows that are not committed."""
+"""With this step, the rowids of 4,096 shards stay below 2**53, and below DuckDB's rowids for uncommitted rows."""
 
 Numbered = Callable[[Table, int], tuple[str, str]]
-"""For a shard of a table: the relation with its rows, and the column of that with DuckDB's numbers."""
+"""This returns the relation for a table's shard, and the column in it that has DuckDB's rowid."""
 _Edit = tuple[int, int, str]
-"""A span of the text, and what is to stand there."""
+"""An edit is a text span and its replacement."""
 
 
 def number_sql(shard: int, number: str) -> str:
-    """SQL for the rowid of a row of a shard. number: SQL for DuckDB's."""
+    """Return SQL for a table-wide rowid, given the SQL `number` for DuckDB's rowid on a shard."""
     return f"{number} + {shard * SHARD_STEP}" if shard else number
 
 
 def rowid_across_groups(group: int, count: int) -> str:
-    """SQL for the rowid in a distributed table, from `rowid` in one of its groups. Their shards are interleaved."""
+    """Return SQL that maps a group's `rowid` to the distributed table's, interleaving the groups' shards."""
     return f"(rowid // {SHARD_STEP} * {count} + {group}) * {SHARD_STEP} + rowid % {SHARD_STEP}"
 
 
 def group_and_rowid(count: int) -> tuple[str, str]:
-    """The inverse of `rowid_across_groups`."""
+    """Return SQL for the group and its local rowid, which inverts `rowid_across_groups`."""
     return (
         f"rowid // {SHARD_STEP} % {count}",
         f"rowid // {SHARD_STEP * count} * {SHARD_STEP} + rowid % {SHARD_STEP}",
@@ -48,10 +48,10 @@ def group_and_rowid(count: int) -> tuple[str, str]:
 
 
 def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered, temporaries: Container[str]) -> str:
-    """The statement with a subquery in the place of each table whose rowid it may mean; else the same text.
+    """Replace each table whose rowid a statement may use with a subquery that computes it.
 
-    temporaries: folded names that mean a temporary table or view, which has DuckDB's own numbers or none.
-    Raises NotSupportedError where the column of that subquery would show.
+    `temporaries` are the folded names of temporary tables and views, which are left alone. Raises NotSupportedError if
+    the extra column cannot be hidden.
     """
     analysis = analyse(text, catalog, must=True)
     found = [] if analysis is None else _numbered_refs(analysis)
@@ -67,7 +67,7 @@ def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered, temporarie
 
 
 def _numbered_refs(analysis: Analysis) -> list[TableRef]:
-    """The tables that each `rowid` may be of: those of the nearest FROM around it that has some."""
+    """Return the tables that any `rowid` may belong to: those in the nearest enclosing FROM with a match."""
     root = analysis.root
     target = root.this.this if isinstance(root.this, exp.Schema) else root.this
     found: dict[TableRef, None] = {}
@@ -91,12 +91,12 @@ def _numbered_refs(analysis: Analysis) -> list[TableRef]:
 
 
 def _scope(ref: TableRef) -> exp.Expr:
-    """The statement in which the columns of a table are seen, whatever parentheses its joins stand in."""
+    """Return the statement in which a table's columns are visible, ignoring parentheses around joins."""
     return ref.node.find_ancestor(exp.Select, exp.Update, exp.Delete, exp.Merge) or ref.scope
 
 
 def numbered_rows(table: Table, numbered: Numbered) -> str:
-    """A relation with the rows of a table, and `rowid` as its last column. A distributed one is numbered as a whole."""
+    """Return a subquery of a table with `rowid` as its last column. A distributed table is numbered as a whole."""
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     parts = []
     for shard in range(1 if table.is_distributed else table.strategy.shard_count):
@@ -110,7 +110,7 @@ def _subquery(ref: TableRef, numbered: Numbered) -> str:
 
 
 def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:
-    """What keeps the numbers of some tables of one FROM out of its stars."""
+    """Yield the edits that exclude the rowids of `refs` from the stars in `scope`."""
     names = {ref.name.lower() for ref in refs}
     columns = {column.name.lower() for ref in refs for column in ref.table.columns}
     for node in scope.walk(prune=lambda node: node is not scope and isinstance(node, exp.Select)):
@@ -129,7 +129,7 @@ def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterat
 
 
 def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
-    """Whether it may mean all columns of one of these tables, without a star."""
+    """Return whether a node may use all columns of one of these tables without a star."""
     if isinstance(node, exp.Columns):
         return not node.this.is_star
     if isinstance(node, exp.Column):
@@ -140,7 +140,7 @@ def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
 def _excluding(reader: Reader, star: exp.Star, refs: Sequence[TableRef]) -> _Edit:
     listed = ", ".join(f"{quote_identifier(ref.name)}.rowid" for ref in refs)
     starts = [lexeme.start for lexeme in reader.lexemes]
-    if not star.meta.get("start"):  # A FROM without a SELECT.
+    if not star.meta.get("start"):  # This is a FROM without SELECT.
         table = starts.index(min(ref.start for ref in refs))
         depths = reader.depths
         at = next(

@@ -1,7 +1,7 @@
-"""Whether the rows of a query are those that its own text gives on each shard, one shard after the other.
+"""This module decides whether a query's result is the concatenation of running its SQL on each shard.
 
-Then nobody has to merge them, and each shard can be read by somebody else.
-Leaves to others: which joins a shard can do alone (`block.py`), reading the shards (`cluster/partitions`).
+Such a query needs no merge, and each shard can have a separate reader. `block.py` checks the joins, and
+`cluster/partitions` reads the shards.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _NAMED = frozenset({"this", "alias"})
 
 
 def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> dict[int, int] | str:
-    """The place of each shard that can have rows of a query, by its number; or why they cannot answer one by one."""
+    """Map each relevant table shard to its placement, or return why the query cannot run shard by shard."""
     try:
         block = _block(number_parameters(text), parameters, catalog, binder)
     except RecursionError:
@@ -59,7 +59,7 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
 
 
 def _only_source(select: exp.Expr, binder: Binder) -> exp.Expr | None:
-    """The subquery in FROM of a SELECT that does nothing but filter its rows and compute with each; else None."""
+    """Return the FROM subquery of a SELECT that only filters and projects it, otherwise None."""
     parts = {name for name, value in select.args.items() if value}
     if not isinstance(select, exp.Select) or parts - {"where"} != {"expressions", "from_"}:
         return None
@@ -75,7 +75,7 @@ def _only_source(select: exp.Expr, binder: Binder) -> exp.Expr | None:
 
 
 def _why_merged(block: Block, binder: Binder) -> str | None:
-    """Why the rows of the shards are not yet those of the query, if they are not."""
+    """Return why the per-shard results need a merge, or None if they do not."""
     for part, words in _NEED_ALL_ROWS.items():
         if block.select.args.get(part) is not None:
             return f"{words} needs all rows in one place"

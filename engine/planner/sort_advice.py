@@ -1,4 +1,4 @@
-"""Suggests the sort key under which some queries would skip the most row groups. It reads only their filters."""
+"""This module suggests, from their filters, the sort key with which queries would skip the most row groups."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _MOST_COLUMNS = 3
 
 @dataclass(frozen=True, slots=True)
 class Filter:
-    """The columns of a table that one scan compares with constants: for equality, and as a range."""
+    """A `Filter` lists the columns that one scan compares with constants, by equality and by range."""
 
     table: tuple[str, str]
     equal: frozenset[str]

@@ -1,12 +1,13 @@
-"""The second tier: work pushed under the shards, and the SQL that merges what they return.
+"""The split tier pushes work down to the shards, and builds the SQL that merges their results.
 
-Three shapes of a block are pushed:
-- *groups apart*: grouped by the shard key, so each shard finishes its groups, and the gateway only collects them;
-- *partial aggregates*: each shard aggregates its rows, the gateway merges the parts group by group;
-- *top rows*: each shard sorts and cuts, or makes its rows distinct, and the gateway does it once more.
+Four shapes of block are pushed down:
+- *Groups apart*: the block groups by the shard key, so each shard finishes its groups and the gateway collects them.
+- *Partial aggregates*: each shard aggregates its rows, and the gateway merges the partial results by group.
+- *Top rows*: each shard sorts and limits, or deduplicates, and the gateway repeats that step.
+- *All rows*: each shard joins its own rows, if they would otherwise be copied to the gateway first.
 
-The text pushed is written by sqlglot, so it is used only if DuckDB's parser reads sqlglot's version of the whole
-statement as the same statement.
+sqlglot generates the pushed SQL, so it is used only if DuckDB parses sqlglot's version of the statement the same as the
+original.
 """
 
 from __future__ import annotations
@@ -30,34 +31,37 @@ from .query import Query
 from .tier import Tier
 
 MOST_GROUPS = 4096
-"""With more groups than these, aggregating twice costs more than it saves.
+"""Above this many groups, two-phase aggregation costs more than it saves.
 
-Measured on lineitem of TPC-H, split against gathered: 4 groups 0.86, 2,500 groups 1.03, 10,000 groups 1.26.
+On TPC-H's lineitem, split takes 0.86 times as long as gather for 4 groups, 1.03 for 2,500, and 1.26 for 10,000.
 """
 
 MOST_REPEATED_ROWS = 4096
-"""Of reference tables. Measured on star joins with a calendar over four shards, split against gathered: 1.2 to 2.3."""
+"""Pushdown may be skipped if the shards would redundantly process more reference table rows than this.
+
+On star joins with a calendar over four shards, split takes 1.2 to 2.3 times as long as gather.
+"""
 _ROWS_TO_A_REPEATED = 100
 
 _ALIAS = "merged"
-"""The fragment's name inside the merge SQL of its block."""
+"""This is the fragment's alias in its block's merge SQL."""
 
 
 @dataclass(frozen=True, slots=True)
 class PushedBlock:
-    """A block under the shards: the merge SQL is `before`, the fragment, `after`."""
+    """This is a pushed-down block, whose merge SQL is `before`, then the fragment, then `after`."""
 
     before: str
     fragment: Fragment
     after: str
 
     def pieces(self) -> tuple[str | FragmentSlot, ...]:
-        """The merge SQL with a slot for the fragment."""
+        """Return the merge SQL with a slot for the fragment."""
         return self.before, FragmentSlot(self.fragment, _ALIAS), self.after
 
 
 def split(query: Query, version: int, binder: Binder) -> Plan | str:
-    """The plan that pushes work under the shards, or the reason why nothing is pushed."""
+    """Return the plan that pushes a query down to the shards, or the reason why it is not pushed."""
     analysis = query.analysis
     pushed = push_block(query, analysis.root, analysis.text, "fragment_1", binder)
     if isinstance(pushed, str):
@@ -67,10 +71,7 @@ def split(query: Query, version: int, binder: Binder) -> Plan | str:
 
 
 def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Binder) -> PushedBlock | str:
-    """Push one SELECT of a query, whose text is `text`, under the shards; or the reason why that cannot be.
-
-    name: of the fragment.
-    """
+    """Push one SELECT, whose SQL is `text`, down as the fragment `name`, or return the reason why not."""
     block = as_block(query, select, binder)
     if isinstance(block, str):
         return block
@@ -103,7 +104,7 @@ def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Bin
 
 
 class Shape(Enum):
-    """The shapes of blocks that are pushed."""
+    """These are the shapes of block that can be pushed down."""
 
     GROUPS_APART = "groups apart"
     PARTIAL_AGGREGATES = "partial aggregates"
@@ -122,7 +123,7 @@ def _reason(shape: Shape, apart_by: TableRef | None) -> str:
 
 
 def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape | str:
-    """The shape of a block, or why nothing of it is pushed."""
+    """Return a block's shape, or the reason why it cannot be pushed down."""
     select = block.select
     distinct = select.args.get("distinct")
     if distinct is not None and distinct.args.get("on"):
@@ -145,11 +146,11 @@ def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape |
 
 
 Pushed = tuple[tuple[Piece, ...], str, str, tuple[tuple[str, str], ...]]
-"""The fragment's text, the merge SQL before and behind the fragment, and the states among its columns."""
+"""This holds the fragment's SQL, the merge SQL before and after it, and its aggregate state columns."""
 
 
 def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], binder: Binder) -> Pushed | str:
-    """Groups and parts of aggregates on the shards; at the gateway the parts are merged."""
+    """Push partial aggregation down to the shards, and merge the partial results at the gateway."""
     select = block.select
     steps = _two_steps(block, grouping, binder)
     if steps is None:
@@ -178,27 +179,27 @@ def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], bin
     source = render(_source(select), block)
     text_of: list[Piece] = ["SELECT ", *projections, *_without_star(source)]
     if grouping.groups:
-        # By position: a name would mean a column of a table first.
+        # Group by position, because a name would resolve to a table column first.
         text_of.append(f" GROUP BY {', '.join(map(str, range(1, len(grouping.groups) + 1)))}")
     merge = _merge_of_parts(select, grouping, names, columns)
     return merge if isinstance(merge, str) else (tuple(text_of), *merge, tuple(states.items()))
 
 
 def _repeats_much(block: Block, binder: Binder) -> bool:
-    """Whether the work on reference tables, which each shard does again, costs more than pushing a block saves."""
+    """Return whether repeating the reference table work on each shard costs more than pushdown saves."""
     if len(block.shards) < 2 or not any(ref.table.is_reference for ref in block.refs):
         return False
     rows = {ref: binder.estimated_rows(f"FROM {ref.node.sql(dialect=DIALECT)}") or 0 for ref in block.refs}
     sharded = [count for ref, count in rows.items() if not ref.table.is_reference]
     repeated = (sum(rows.values()) - sum(sharded)) * (len(block.shards) - 1)
-    # Only a join of sharded tables is quicker in parts.
+    # Only a join between sharded tables is faster shard by shard.
     return repeated > MOST_REPEATED_ROWS and (
         len(sharded) == 1 or repeated * _ROWS_TO_A_REPEATED > sum(sharded)
     )
 
 
 def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:
-    """Whether each shard would have so many groups that little is gained by making them there."""
+    """Return whether the estimated number of groups is too high for partial aggregation to pay off."""
     if not grouping.groups:
         return False
     groups = ", ".join(group.sql(dialect=DIALECT) for group in grouping.groups)
@@ -210,13 +211,13 @@ def _has_many_groups(block: Block, grouping: Grouping, binder: Binder) -> bool:
 
 
 def _source(select: exp.Select) -> exp.Select:
-    """`SELECT *` with the FROM and WHERE of a SELECT."""
+    """Return `SELECT *` with the FROM and WHERE clauses of `select`."""
     parts = {name: select.args.get(name) for name in ("from_", "joins", "where")}
     return _select_of({"expressions": [exp.Star()], **parts})
 
 
 def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp.Select:
-    """A SELECT of copies of these parts. Of the parts themselves it would become the parent, for all who look."""
+    """Build a SELECT from copies of these clauses, because sqlglot would reparent the originals."""
     return exp.Select(
         **{
             name: part.copy() if isinstance(part, exp.Expr) else [one.copy() for one in part]
@@ -227,10 +228,10 @@ def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp
 
 
 def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoSteps] | None:
-    """How each aggregate is computed; None if DuckDB does not tell their types."""
+    """Return the two phases of each aggregate, or None if DuckDB cannot determine their types."""
     arguments = [telling_arguments(aggregate) for aggregate in grouping.aggregates]
     listed = [aggregate.sql(dialect=DIALECT) for aggregate in grouping.aggregates]
-    # Any of some values has their type.
+    # `any_value` has the type of its argument.
     listed += [f"any_value({argument.sql(dialect=DIALECT)})" for given in arguments for argument in given]
     if not listed:
         return []
@@ -252,7 +253,7 @@ def _merge_of_parts(
     names: dict[exp.Expr, exp.Expr],
     columns: Sequence[Column],
 ) -> tuple[str, str] | str:
-    """The merge SQL before and behind the fragment."""
+    """Return the merge SQL before and after the fragment, or the reason why there is none."""
     if len(columns) != len(select.expressions):
         return "a star in an aggregated query is merged at the gateway"
     aliases = {column.name.lower() for column in columns}
@@ -282,7 +283,7 @@ def _merge_of_parts(
 
 
 def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> Pushed | str:
-    """The whole SELECT on the shards, its columns numbered; at the gateway once more what needs all rows."""
+    """Push the whole SELECT down with numbered columns, and repeat DISTINCT, ORDER BY and LIMIT at the gateway."""
     select = block.select
     if len(columns) != len(select.expressions):
         return "a star with LIMIT or DISTINCT is merged at the gateway"
@@ -303,7 +304,7 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
         else:
             projections.append(exp.alias_(key.copy(), f"{prefix}{len(projections) + 1}"))
             position = len(projections)
-        # What is not said is left to the settings `default_order` and `default_null_order`.
+        # The settings `default_order` and `default_null_order` decide whatever is unspecified.
         descends = item.args.get("desc")
         direction = "" if descends is None else " DESC" if descends else " ASC"
         nulls = " NULLS FIRST" if item.args.get("nulls_first") else ""
@@ -312,30 +313,30 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
     for name in ("from_", "joins", "where", "group", "having", "distinct"):
         kept[name] = select.args.get(name)
     if grouping.groups:
-        # Written out: positions and aliases would mean other columns in the fragment.
+        # Use the expressions, because ordinals and aliases would mean other columns in the fragment.
         kept["group"] = exp.Group(expressions=[group.copy() for group in grouping.groups])
     inner = _select_of(kept)
     text = list(render(inner, block))
     bound = _fragment_limit(limit, offset)
     if bound is not None:
         text.append(_order_by("{}", sorting) + f" LIMIT {bound}")
-        # A LIMIT would end the whole union, were it not kept to its own part.
+        # Without parentheses, the LIMIT would apply to the whole union.
         text = ["(", *text, ")"]
     listed = ", ".join(
         f"{prefix}{number} AS {quote_identifier(column.name)}"
         for number, column in enumerate(columns, start=1)
     )
     before = f"SELECT {'DISTINCT ' if distinct else ''}{listed} FROM "
-    # DISTINCT leaves only result columns to sort by, and those have their positions.
+    # With DISTINCT, all sort keys are output columns and can be given by position.
     after = _order_by("{}" if distinct else f"{_ALIAS}.{prefix}{{}}", sorting)
     return tuple(text), before, after + _cutting(select), ()
 
 
 def _unused(letter: str, select: exp.Select) -> str:
-    """What the fragment's columns are called before their numbers: the letter, unless a name of the SELECT begins so.
+    """Return a prefix, based on `letter`, for numbered fragment columns that collide with no name in the SELECT.
 
-    DuckDB lets WHERE, HAVING and later result columns name a result column. The fragment gives these other names, and
-    one of them must not be taken for the name of another one there.
+    DuckDB lets WHERE, HAVING and later output columns refer to output aliases, so a generated alias could otherwise
+    capture such a reference.
     """
     used = {identifier.name.lower() for identifier in select.find_all(exp.Identifier)}
     while any(name.removeprefix(letter).isdigit() and name.startswith(letter) for name in used):
@@ -344,7 +345,7 @@ def _unused(letter: str, select: exp.Select) -> str:
 
 
 def _order_by(name: str, sorting: Sequence[tuple[int, str]]) -> str:
-    """ORDER BY over columns given by position. name: a template of how a column is called."""
+    """Build an ORDER BY from column positions. `name` is a template that turns a position into a column."""
     if not sorting:
         return ""
     return " ORDER BY " + ", ".join(f"{name.format(position)}{suffix}" for position, suffix in sorting)
@@ -353,7 +354,7 @@ def _order_by(name: str, sorting: Sequence[tuple[int, str]]) -> str:
 def _order_keys(
     select: exp.Select, columns: Sequence[Column]
 ) -> list[tuple[int | exp.Expr, exp.Expr]] | None:
-    """The ORDER BY items, each as the number of a result column or as an expression; None if one is of another kind."""
+    """Pair each ORDER BY item with its output column number or expression; return None if one is unsupported."""
     order = select.args.get("order")
     keys: list[tuple[int | exp.Expr, exp.Expr]] = []
     items = order.expressions if order is not None else []
@@ -378,7 +379,7 @@ def _order_keys(
 
 
 def _result_column(select: exp.Select, key: exp.Expr) -> int | None:
-    """The number of the result column that an ORDER BY item is; an alias comes before a column of the same name."""
+    """Return the number of the output column that a sort key means, or None. Aliases take precedence."""
     name = key.name.lower() if isinstance(key, exp.Column) and not key.table else None
     projections = list(enumerate(select.expressions, start=1))
     for number, projection in projections:
@@ -388,13 +389,13 @@ def _result_column(select: exp.Select, key: exp.Expr) -> int | None:
 
 
 def _aliases_in(node: exp.Expr, select: exp.Select) -> bool:
-    """Whether an expression uses a name that is also an alias of the result, and so may mean either."""
+    """Return whether an expression uses a name that is also an output alias, and so is ambiguous."""
     aliases = {item.alias.lower() for item in select.expressions if isinstance(item, exp.Alias)}
     return any(not column.table and column.name.lower() in aliases for column in node.find_all(exp.Column))
 
 
 def _fragment_limit(limit: exp.Expr | None, offset: exp.Expr | None) -> str | None:
-    """How many rows each shard must give; None if all."""
+    """Return the LIMIT for each shard, or None if shards must return all rows."""
     if limit is None:
         return None
     count = limit.expression
@@ -411,15 +412,15 @@ def _fragment_limit(limit: exp.Expr | None, offset: exp.Expr | None) -> str | No
 
 
 def _cutting(select: exp.Select) -> str:
-    """LIMIT and OFFSET, for the gateway."""
+    """Return the LIMIT and OFFSET clauses for the merge SQL."""
     parts = [select.args.get("limit"), select.args.get("offset")]
     return "".join(f" {part.sql(dialect=DIALECT).strip()}" for part in parts if part is not None)
 
 
 def _renamed(node: exp.Expr, names: dict[exp.Expr, exp.Expr]) -> exp.Expr:
-    """`node` with every group and aggregate replaced by its name at the gateway.
+    """Replace each grouping key and aggregate in `node` with its merge expression.
 
-    In a subquery the same text may mean other columns: it is left as it is, and so seen by `_leftover`.
+    Subqueries are left unchanged, since the same text may mean other columns there. `_leftover` then detects them.
     """
 
     def renamed(part: exp.Expr) -> exp.Expr:
@@ -432,16 +433,16 @@ def _renamed(node: exp.Expr, names: dict[exp.Expr, exp.Expr]) -> exp.Expr:
 
 
 def _renamed_having(having: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
-    """HAVING at the gateway; None if a name in it may mean two things."""
+    """Rewrite HAVING for the merge SQL, or return None if a name is ambiguous."""
     return None if _aliases_in(having, select) else _renamed(having, names)
 
 
 def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, exp.Expr]) -> exp.Expr | None:
-    """ORDER BY at the gateway: result columns by their number; None if a name in it may mean two things."""
+    """Rewrite ORDER BY for the merge SQL, using ordinals for output columns; return None if a name is ambiguous."""
     order = order.copy()
     for item in order.expressions:
         if isinstance(item.this, exp.Literal):
-            continue  # The number of a result column, never a value that one has.
+            continue  # A literal here is an ordinal, never an output value.
         number = _result_column(select, item.this)
         if number is not None:
             item.set("this", exp.Literal.number(number))
@@ -453,7 +454,7 @@ def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, ex
 
 
 def _leftover(node: exp.Expr, aliases: set[str]) -> bool:
-    """Whether a column of the tables is left that the fragment does not give."""
+    """Return whether an expression still uses a table column that the fragment does not provide."""
     return any(
         column.table != _ALIAS and (column.table or column.name.lower() not in aliases)
         for column in node.find_all(exp.Column)
@@ -461,6 +462,6 @@ def _leftover(node: exp.Expr, aliases: set[str]) -> bool:
 
 
 def _without_star(pieces: Sequence[Piece]) -> list[Piece]:
-    """The text behind `SELECT *`."""
+    """Return the SQL after `SELECT *`."""
     first, *rest = pieces
     return [" " + str(first).removeprefix("SELECT *").lstrip(), *rest]

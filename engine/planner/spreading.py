@@ -1,9 +1,7 @@
-"""Whether a query is worth having other nodes of a cluster read for it.
+"""This module decides, from estimates alone, whether a query should scan on other nodes of a cluster.
 
-That takes a mark in the cluster's log, to which all nodes must have come, and rows that travel: some milliseconds,
-which a small query does not have. What it saves is reading, which the other nodes do at the same time.
-Promises: estimates only; nothing is read.
-Leaves to others: which nodes there are, and how they share the shards (`balancing.py`).
+Remote scans run in parallel, but need a snapshot marker in the Raft log that all nodes have reached, and must transfer
+rows. That costs several milliseconds, too much for a small query. `balancing.py` assigns the shards to nodes.
 """
 
 from __future__ import annotations
@@ -15,19 +13,19 @@ from ..catalog.model import Table
 from .tier import Tier
 
 if TYPE_CHECKING:
-    from .plan import Plan  # A session that reads no tables never loads it.
+    from .plan import Plan  # A session that reads no tables never imports this.
 
 LEAST_BYTES = 1 << 30
-"""What a query must read at least for each thread of its node, before other nodes read for it: some 0.4 s of work."""
+"""A query must read this much per local thread, about 0.4 s of work, before other nodes help."""
 
 BytesOf = Callable[[Table, int], int]
-"""About how many bytes a shard of a table has, uncompressed."""
+"""This estimates the uncompressed bytes in one shard of a table."""
 
 
 def why_small(read: int, threads: int = 1) -> str | None:
-    """Why one node is to read by itself what is so little; None if it is much.
+    """Return why a scan is too small to share with other nodes, or None if it is large enough.
 
-    read: bytes, by `bytes_read`. threads: at least how many the node has.
+    `read` comes from `bytes_read`, and `threads` is a lower bound on the node's threads.
     """
     if read >= LEAST_BYTES * threads:
         return None
@@ -35,12 +33,12 @@ def why_small(read: int, threads: int = 1) -> str | None:
 
 
 def travels(plan: Plan) -> bool:
-    """Whether the shards answer with about as much as they have."""
+    """Return whether the shards would send about as much data as they scan."""
     return plan.tier is not Tier.SPLIT
 
 
 def bytes_read(plan: Plan, bytes_of: BytesOf) -> int:
-    """About how many bytes the fragments of a plan read."""
+    """Estimate the bytes that a plan's fragments read."""
     return sum(
         bytes_of(route.table, shard)
         for fragment in plan.all_fragments()

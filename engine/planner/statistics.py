@@ -1,7 +1,7 @@
-"""What the planner asks about the rows of a shard, without reading them.
+"""This module defines the shard statistics that the planner uses without reading rows.
 
-Estimates choose among plans that are all right. Bounds decide which shards are left out, so they must hold for every
-row that the query could see.
+Estimates only choose among correct plans. Bounds prune shards, so they must hold for every row that the query could
+see.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from .estimates import Estimates
 
 @dataclass(frozen=True, slots=True)
 class Bounds:
-    """What the values of a column are between, as DuckDB's client returns them: there may be none at the bounds.
+    """`Bounds` encloses a column's values, not necessarily tightly, in the types of DuckDB's Python client.
 
-    least, greatest: None if there is no value. nullable: whether NULL may be among them.
+    `least` and `greatest` are None if there are no values. `nullable` means that NULL may occur.
     """
 
     least: Any
@@ -28,9 +28,9 @@ class Bounds:
 
 @dataclass(frozen=True, slots=True)
 class ShardBounds:
-    """The bounds of some columns, by name in lower case, of all rows that a shard has; None where they are not known.
+    """`ShardBounds` maps lowercase column names to their bounds, or None if unknown, on database shard `number`.
 
-    number: of the database's shard. changes: how often it had been changed; with the next change they may be wrong.
+    `changes` is the shard's write count. The next write may invalidate the bounds.
     """
 
     number: int
@@ -39,25 +39,25 @@ class ShardBounds:
 
 
 class Statistics(Protocol):
-    """How much each shard of a table holds. shard: its number among the table's own; 0 for a reference table."""
+    """`Statistics` describes each shard of a table. `shard` is a table shard number, and 0 for a reference table."""
 
     @property
     def estimates(self) -> Estimates:
-        """What was learned about the rows that conditions leave."""
+        """Return the store of cardinality feedback."""
         ...
 
     def rows(self, table: Table, shard: int) -> int:
-        """About how many rows the shard has: deleted ones may still count."""
+        """Estimate a shard's row count, which may include deleted rows."""
         ...
 
     def bytes(self, table: Table, shard: int) -> int:
-        """About how many bytes these rows take when they are moved, uncompressed."""
+        """Estimate the uncompressed transfer size of a shard's rows."""
         ...
 
     def lacking(self, table: Table, key: UniqueKey, values: Sequence[tuple[Any, ...]]) -> Mapping[int, int]:
-        """The shards that are known to have none of these values of a unique key, and how often each was changed."""
+        """Return the write count of each shard that is known to have none of these unique key values."""
         ...
 
     def bounds(self, table: Table, columns: Sequence[str]) -> Sequence[ShardBounds | None]:
-        """The bounds of these columns on each of the table's shards in order; None where they cannot be told now."""
+        """Return the bounds of these columns for each shard in order, with None where they are unavailable."""
         ...

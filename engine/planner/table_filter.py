@@ -1,4 +1,7 @@
-"""The equalities under which a query reads a table. A write to any other row cannot change the query's result."""
+"""This module records the equalities under which a query reads a table.
+
+A write to any other row cannot change the query's result.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ _EXACT_TYPES = frozenset({*INTEGER_TYPES, "VARCHAR", "UUID"})
 
 @dataclass(frozen=True, slots=True)
 class TableFilter:
-    """The equalities of one table reference, each with its column, for any values of the parameters."""
+    """A `TableFilter` holds one table reference's equalities and their columns, with parameters unbound."""
 
     table: tuple[str, str]
     equalities: tuple[tuple[Comparison, Field], ...]

@@ -1,7 +1,7 @@
-"""Semi-join reduction for UPDATE and DELETE: the rows of other tables that can match a row of the target.
+"""This module applies semi-join reduction to UPDATE and DELETE, to find the rows that can match the target.
 
-The target's own filters select its rows, and each equality passes the selection on to one more table.
-Promises: a row that a condition from here rejects has no effect on the statement.
+The target's own filters select its rows, and each equality propagates that selection to one more table. A row that a
+resulting condition rejects has no effect on the statement.
 """
 
 from __future__ import annotations
@@ -21,23 +21,23 @@ from .fallback import scan_filter
 from .parsing import DIALECT
 
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Paren, exp.Literal, exp.Column, exp.Identifier)
-"""What sqlglot writes back with the same meaning."""
+"""sqlglot regenerates these nodes without changing their meaning."""
 
 
 def target_ref(analysis: Analysis) -> TableRef | None:
-    """The table that a write changes, if it is one of the catalog."""
+    """Return a write's target, or None if it is not a catalog table."""
     return next((ref for ref in analysis.refs if ref.node is analysis.root.this), None)
 
 
 def needed_rows(
     analysis: Analysis, catalog: Catalog, binder: Binder, hidden: Collection[str]
 ) -> dict[TableRef, str]:
-    """For each table of a statement, a condition for its rows. hidden: names that mean temporary tables."""
+    """Return a condition for the needed rows of each table. `hidden` names are shadowed by temporary tables."""
     refs = [ref for ref in analysis.refs if ref.node.db or ref.table.name.lower() not in hidden]
     needed = {ref: _own_filter(analysis, ref, catalog, binder) for ref in refs}
     sources = [ref for ref in refs if ref is target_ref(analysis)]
-    # No other local table may pass rows on: the write reads it again, at a later snapshot, and has not locked it.
-    for source in sources:  # It grows, with each table at most once.
+    # No other local table may propagate keys: the write rereads it at a later snapshot, and has not locked it.
+    for source in sources:  # The list grows, by each table at most once.
         for ref in (one for one in refs if one not in sources and one.table.is_distributed):
             for column, other in _equalities(analysis, source, ref):
                 condition = _occurs_in(source, needed[source], column, other)
@@ -53,7 +53,7 @@ def needed_rows(
 def member_condition(
     analysis: Analysis, catalog: Catalog, binder: Binder, start: int, end: int, column: str
 ) -> str | None:
-    """For `WHERE x IN (subquery)`, with the subquery at this span: that `column` equals x in a row of the target."""
+    """For `WHERE x IN (subquery)` at this span, return the condition that `column` equals x in a target row."""
     target = target_ref(analysis)
     if target is None or significant(analysis.text[:start])[-2].upper != "IN":
         return None
@@ -68,7 +68,7 @@ def member_condition(
 
 
 def _own_filter(analysis: Analysis, ref: TableRef, catalog: Catalog, binder: Binder) -> str:
-    """What a statement asks of one table alone. DuckDB can only compare queries, so a write's WHERE is made one."""
+    """Return the filter on one table. A write's WHERE is wrapped in a query, since DuckDB compares only queries."""
     root = analysis.root
     is_filtered = ref.node is root.this or (_join_conditions(root) and not ref.node.args.get("pivots"))
     if _scope_of(ref) is not root or not isinstance(root, exp.Update | exp.Delete):
@@ -87,7 +87,7 @@ def _relation(ref: TableRef) -> str:
 
 
 def _occurs_in(source: TableRef, rows: str, column: str, value: exp.Expr) -> str:
-    """The condition that `column` equals `value` for one of these rows of `source`."""
+    """Return the condition that `column` equals `value` in some row of `source` that satisfies `rows`."""
     text = value.sql(dialect=DIALECT)
     if not isinstance(value, exp.Column):
         text = f"TRY({text})"  # The statement may never evaluate it for a row that overflows.
@@ -95,7 +95,7 @@ def _occurs_in(source: TableRef, rows: str, column: str, value: exp.Expr) -> str
 
 
 def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator[tuple[str, exp.Expr]]:
-    """Columns of `ref` that must equal an expression over `source`. `ref` is joined, or in a correlated subquery."""
+    """Yield the columns of `ref` that a join or correlated subquery equates with an expression over `source`."""
     root, scope = analysis.root, _scope_of(ref)
     if (
         scope is None
@@ -133,7 +133,7 @@ def _scope_of(ref: TableRef) -> exp.Expr | None:
 
 
 def _join_conditions(root: exp.Expr) -> list[exp.Expr]:
-    """What holds for every joined row of a write; nothing unless all its joins are inner joins."""
+    """Return the conditions on every joined row of a write, or none unless all its joins are inner joins."""
     joins = list(root.find_all(exp.Join))
     if any(one.side or one.kind.upper() not in ("", "INNER", "CROSS") or one.method for one in joins):
         return []

@@ -1,4 +1,4 @@
-"""How a query is run, by name: whoever only tells or counts that does without plans, which take long to load."""
+"""This module names the planner's tiers, so that code can report them without the slow import of plans."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from enum import StrEnum
 
 
 class Tier(StrEnum):
-    """The three ways to run a query, and the one for statements that touch no shard."""
+    """A query is routed, split or gathered. LOCAL is for statements that touch no shard."""
 
     LOCAL = "local"
     ROUTE = "route"

@@ -1,7 +1,6 @@
-"""Conditions that name rows by a unique key without the shard key: which values they leave.
+"""This module extracts key values from conditions on a unique key that does not include the shard key.
 
-Promises: if values are told, every row that satisfies the conditions has one of them.
-Leaves to others: which shards have them (`gateway/constraints/locator.py`).
+If values are returned, every matching row has one of them. `gateway/constraints/locator.py` finds their shards.
 """
 
 from __future__ import annotations
@@ -19,13 +18,13 @@ from .comparison import Comparison, Operator
 MOST_VALUES = 64
 
 OfColumn = tuple[Comparison, str, str]
-"""A comparison, with the name and the type of its column."""
+"""This is a comparison with its column's name and type."""
 
 
 def named_key(
     table: Table, comparisons: Sequence[Comparison]
 ) -> tuple[UniqueKey, tuple[OfColumn, ...]] | None:
-    """A unique key of which each column is said to equal constants, and these comparisons."""
+    """Return a unique key whose columns are all equated with constants, and those comparisons; or None."""
     if not (keys := table.global_keys):
         return None
     equal = {one.column.lower(): one for one in reversed(comparisons) if one.operator is Operator.IN}
@@ -39,7 +38,7 @@ def named_key(
 def named_values(
     comparisons: Sequence[OfColumn], parameters: Parameters, literals: Sequence[str] | None = None
 ) -> list[tuple[Any, ...]] | None:
-    """The values of the key, of its types; None if they are not certain, or many."""
+    """Return the selected key values in the key's types, or None if they are uncertain or too many."""
     columns = []
     for comparison, _, kind in comparisons:
         predicate = comparison.predicate(kind, parameters, literals)

@@ -1,8 +1,7 @@
-"""The result cache: answers of queries, each with the state of the database that it came from.
+"""The result cache stores query results, each with the database state that produced it.
 
-Promises: it never holds more bytes than its size, keys included; what was used least recently leaves first. Safe for
-threads.
-Leaves to others: what a key must tell apart, and whether a state still holds (`executor/queries/result_cache.py`).
+The cache is thread-safe, never exceeds its size (keys included), and evicts the least recently used entry first.
+`executor/queries/result_cache.py` builds the keys and decides whether an entry is still valid.
 """
 
 from __future__ import annotations
@@ -16,15 +15,15 @@ from ...lazy import dataclass
 from .answers import Answer
 
 _SHARE = 8
-"""One answer may take this part of the cache: no large one pushes out all others."""
+"""One result may use at most 1/N of the cache, so that a large result cannot evict all other entries."""
 _ENTRY_BYTES = 1024
 _PART_BYTES = 256
-"""What Python takes at most for an entry, and for each of its columns and shards."""
+"""These are upper bounds on Python's overhead per entry, and per column or shard of an entry."""
 
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """query: its text, parameters and settings. form: in which its reader wants rows."""
+    """A cache key combines the `query` (text, parameters and settings) with the reader's row format."""
 
     query: str
     form: Hashable
@@ -32,10 +31,11 @@ class Key:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """What is known of a query.
+    """An `Entry` holds a query's cached result, or hints on how to cache it.
 
-    shards: (number, how often it had been changed) of those that the answer depends on. is_taken: its reader takes all
-    rows at once, past any copy, so they must be read ahead for one. is_large: that was tried, and in vain.
+    `shards` has (number, write count) for each shard that the result depends on. `is_taken` means that the reader
+    fetches all rows at once and bypasses the copy, so caching must prefetch them. `is_large` means that prefetching was
+    tried and the result was too large.
     """
 
     answer: Answer | None
@@ -47,7 +47,7 @@ class Entry:
 
 
 class ResultCache:
-    """That of one node. outcomes: how often a query was a `hit`, a `miss`, or was passed over: a `bypass`."""
+    """This is one node's result cache. `outcomes` counts queries by `hit`, `miss` and `bypass`."""
 
     def __init__(self) -> None:
         self.size_bytes = 0
@@ -63,22 +63,22 @@ class ResultCache:
 
     @property
     def most_bytes(self) -> int:
-        """What one answer may take."""
+        """Return the maximum size of one cached result."""
         return self.size_bytes // _SHARE
 
     def resize(self, size_bytes: int) -> None:
-        """Hold so much from now on; nothing for 0."""
+        """Set the capacity and evict entries as needed. A size of 0 disables the cache."""
         with self._lock:
             self.size_bytes = size_bytes
             self._make_room()
 
     def count(self, outcome: str) -> None:
-        """A query has come to this."""
+        """Count a cache hit, miss or bypass."""
         with self._lock:
             self.outcomes[outcome] += 1
 
     def get(self, key: Key, definitions: object) -> Entry | None:
-        """What was kept under a key. definitions: stands for those in force; what others gave is dropped."""
+        """Return the entry for a key, or None. A change of `definitions`, the schema version, clears the cache."""
         with self._lock:
             if definitions != self._definitions:
                 self._entries.clear()
@@ -89,13 +89,13 @@ class ResultCache:
             return self._entries[key][0]
 
     def in_any_form(self, query: str, definitions: object) -> list[Entry]:
-        """What was kept of a query for any reader. That does not count as a use."""
+        """Return a query's entries in all row formats, without updating the LRU order."""
         with self._lock:
             is_current = definitions == self._definitions
             return [entry for key, (entry, _) in self._entries.items() if is_current and key.query == query]
 
     def put(self, key: Key, definitions: object, entry: Entry) -> None:
-        """Keep something, unless it is too large or other definitions have come into force."""
+        """Store an entry, unless it is too large or the schema has changed."""
         size = _ENTRY_BYTES + sys.getsizeof(key.query) + _PART_BYTES * len(entry.shards)
         if entry.answer is not None:
             size += entry.answer.size_bytes

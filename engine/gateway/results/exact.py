@@ -1,4 +1,4 @@
-"""Which Python values have all that DuckDB had, so that its Arrow can be made of them. Arrow is not imported."""
+"""This module decides, without importing Arrow, which Python values convert to DuckDB's Arrow without loss."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _EXACT = re.compile(
 
 
 def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
-    """Whether `arrow.rows_of_values` makes the very Arrow that DuckDB would give: of these rows, or of any (None)."""
+    """Return whether `arrow.rows_of_values` matches DuckDB's own Arrow for these rows (None: for any rows)."""
     for at, column in enumerate(columns):
         if _EXACT.fullmatch(column.type) is None:
             return False
@@ -27,7 +27,7 @@ def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
 
 
 def _is_finite(value: datetime.date | str) -> bool:
-    """DuckDB's client gives the first or last day for infinity, and a text for what is beyond these."""
+    """Return whether a date is in range. DuckDB's client clamps infinity, and returns text for out-of-range dates."""
     return not isinstance(value, str) and datetime.MINYEAR < value.year < datetime.MAXYEAR
 
 
@@ -36,4 +36,4 @@ _ENDS: dict[str, Callable[[Any], bool]] = {
     "TIMESTAMP": _is_finite,
     "HUGEINT": lambda value: abs(value) < 10**38,
 }
-"""Types that are exact but at their ends: whether a value is between these."""
+"""These types are exact except at their extremes. Each function tests whether a value is in the exact range."""

@@ -1,7 +1,7 @@
-"""The rows of a result for pandas, NumPy and polars.
+"""This module converts results for pandas, NumPy and polars.
 
-Promises: dtypes and values are those of DuckDB's own client, since DuckDB makes them: where the rows wait on one of its
-connections, right there; else out of Arrow, in a DuckDB of this process.
+The dtypes and values match DuckDB's own client, because DuckDB does the conversion. Rows that are pending on a DuckDB
+connection are converted there; other rows pass as Arrow through an in-process DuckDB instance.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ _NESTED_BIT = re.compile(r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|(?<=[ (])BIT(?=[\[,
 
 
 def to_pandas(result: Result, *, date_as_object: bool = False, count: int | None = None) -> Any:
-    """The rows that are left as a DataFrame; at most `count`, if that is given. Raises errors.Error."""
+    """Return the remaining rows, or at most `count` of them, as a DataFrame. Raises errors.Error."""
     needed("pandas")
     frame = _converted(result, lambda holder: holder.df(date_as_object=date_as_object), count)
     names = distinct(column.name for column in result.columns)
@@ -37,20 +37,20 @@ def to_pandas(result: Result, *, date_as_object: bool = False, count: int | None
 
 
 def to_numpy(result: Result) -> dict[str, Any]:
-    """The rows that are left as an array for each column, masked where it has NULL. Raises errors.Error."""
+    """Return the remaining rows as one array per column, with NULLs masked. Raises errors.Error."""
     needed("numpy")
     arrays = _converted(result, lambda holder: holder.fetchnumpy(), None)
     return dict(zip(distinct(column.name for column in result.columns), arrays.values(), strict=True))
 
 
 def to_polars(result: Result, batch_rows: int) -> Any:
-    """The rows that are left as a DataFrame of polars. Raises errors.Error."""
+    """Return the remaining rows as a polars DataFrame. Raises errors.Error."""
     polars, table = needed("polars"), result.fetch_arrow_table(batch_rows)
     return polars.DataFrame(table.rename_columns(distinct(table.schema.names)))
 
 
 def needed(package: str) -> ModuleType:
-    """A package that duckraft does not bring along. Raises NotSupportedError if it is not installed."""
+    """Import an optional dependency. Raises NotSupportedError if it is not installed."""
     try:
         return importlib.import_module(package)
     except ModuleNotFoundError as error:
@@ -62,7 +62,7 @@ def needed(package: str) -> ModuleType:
 
 
 def distinct(names: Iterable[str]) -> list[str]:
-    """Names of columns with `_1`, `_2`, … behind those that were there before, in any case."""
+    """Make column names unique, ignoring case, by appending `_1`, `_2`, … to duplicates."""
     found: dict[str, str] = {}
     counts: dict[str, int] = {}
     for name in names:
@@ -98,7 +98,7 @@ def _some(result: Result, count: int) -> pa.Table:
 
 
 def _for_duckdb(table: pa.Table, columns: Sequence[Column]) -> pa.Table:
-    """The same rows under names that differ, and with bits told from other bytes."""
+    """Return the table with unique column names, and with BIT columns marked to distinguish them from BLOBs."""
     import pyarrow as pa
 
     bits = pa.opaque(pa.binary(), "bit", "DuckDB")
@@ -110,16 +110,16 @@ def _for_duckdb(table: pa.Table, columns: Sequence[Column]) -> pa.Table:
 
 
 def _casts(columns: Sequence[Column], arrived: Sequence[Any]) -> list[str]:
-    """The types that columns had before Arrow changed them; `""` where it has not.
+    """Return each column's original type if Arrow changed it, otherwise an empty string.
 
-    A BIT inside of another value stays the bytes in which it is kept, of which a cast would make other bits.
+    A nested BIT stays in its raw storage bytes, because a cast would produce different bits.
     """
     wanted = (_NESTED_BIT.sub(lambda part: part[1] or "BLOB", column.type) for column in columns)
     return ["" if kind == str(other) else kind for kind, other in zip(wanted, arrived, strict=True)]
 
 
 def zone_of(fields: Iterable[pa.Field]) -> str | None:
-    """The time zone of the session, as the first moment that has one tells it."""
+    """Return the session's time zone, taken from the first timestamp field that has one, or None."""
     for field in fields:
         kind = field.type
         zone: str | None = getattr(kind, "tz", None) or zone_of(map(kind.field, range(kind.num_fields)))

@@ -1,10 +1,10 @@
-"""Rows as exact Arrow for a reader that is no DuckDB, and so cannot make up for what Arrow changes.
+"""This module requests lossless Arrow for readers other than DuckDB, which cannot undo Arrow's changes.
 
-Two types come as others, wherever in a type they stand:
-- A UNION has one more member before its own, which no value has. Arrow has no NULL of a union, and DuckDB gives it as
-  a NULL of the first member; so it can be told from a real member that is NULL.
-- An INTERVAL is the text that DuckDB prints. Arrow counts nanoseconds, which overflow with 292 years in hours.
-Leaves to others: what is made of these.
+Two types are replaced, at any nesting level, and the reader must decode them:
+- A UNION gets an extra first member that no value uses. Arrow has no NULL union, and DuckDB exports one as a NULL of
+  the first member. The extra member distinguishes it from a real member that is NULL.
+- An INTERVAL becomes the text that DuckDB prints. Arrow counts nanoseconds, which overflow at 292 years' worth of
+  hours.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ _INSTEAD = {"UNION(": 'UNION("duckraft: no member" BOOLEAN, ', "INTERVAL": "VARC
 
 @dataclass(frozen=True, slots=True)
 class Lossless(Always):
-    """Wants exact Arrow whatever the columns are, with those casts."""
+    """`Lossless` always requests exact Arrow, with casts for UNION and INTERVAL."""
 
     is_exact: bool = True
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
-        """As which types the columns come, `""` for their own; True if all do."""
+        """Return the type to cast each column to (empty for no cast), or True if no column needs a cast."""
         cast = [_CHANGED.sub(lambda part: _INSTEAD.get(part[0], part[0]), column.type) for column in columns]
         types = ["" if kind == column.type else kind for kind, column in zip(cast, columns, strict=True)]
         return types if any(types) else True

@@ -1,9 +1,7 @@
-"""A query that is started on a connection, for its rows as Python values or as Arrow.
+"""This module starts a query on a connection, to return either Python values or Arrow.
 
-Promises: what the query raises is an `errors.Error`, whichever way its rows come. Nothing of Arrow is imported until
-somebody wants it.
-Leaves to others: on which connection, and as of which moment (`executor/queries/queries.py`,
-`connections/transactions.py`).
+Query errors are `errors.Error` in both formats. Arrow is imported only when requested. The caller chooses the
+connection and the snapshot (`executor/queries/queries.py`, `connections/transactions.py`).
 """
 
 from __future__ import annotations
@@ -26,19 +24,18 @@ if TYPE_CHECKING:
     from .arrow import ArrowRows
 
 WantsArrow = Callable[[Sequence[Column]], bool | Sequence[str]]
-"""Whether the rows of a query with these columns shall come as Arrow. Asked before the query runs.
+"""This callback decides from a query's columns, before the query runs, whether to return Arrow.
 
-The answer may be the DuckDB type as which each column shall come, with `""` for its own: a text carries what Arrow
-would change.
+It may return a DuckDB type to cast each column to (empty for no cast). Text preserves values that Arrow would change.
 """
 
 
 @dataclass(frozen=True, slots=True)
 class Always:
-    """Wants Arrow whatever the columns are. types: as in the answer of a WantsArrow; empty for their own.
+    """`Always` is a `WantsArrow` that requests Arrow for any columns, optionally cast to `types`.
 
-    is_exact: as one DuckDB gives it to another, so that every type comes back as it was; else as all programs read it.
-    is_plain: the types are known to need no checks, so that the query is bound once instead of twice.
+    `is_exact` selects the format used between DuckDB instances, which preserves every type, instead of the portable
+    one. `is_plain` means that the types need no checks, so the query is bound once instead of twice.
     """
 
     types: Sequence[str] = ()
@@ -46,7 +43,7 @@ class Always:
     is_plain: bool = False
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:  # noqa: ARG002  (it is a WantsArrow)
-        """The answer."""
+        """Return the types to cast to, or True if there are none."""
         return self.types or True
 
 
@@ -56,10 +53,10 @@ plainly = Always(is_exact=True, is_plain=True)
 
 
 class Opening:
-    """A query on its way to its result: first `run`, then `result`.
+    """An `Opening` starts a query and builds its result: call `run`, then `result`.
 
-    parsed: as in `duck.execute`. wants_arrow: None where rows come as values. names: of the columns, if they are to be
-    called otherwise. failure: the error behind the one that the connection raises, if there is one.
+    `parsed` is passed to `duck.execute`. Without `wants_arrow`, rows are Python values. `names` overrides the column
+    names. `failure` returns the underlying cause, if any, of an error that the connection raises.
     """
 
     def __init__(
@@ -83,9 +80,9 @@ class Opening:
         self._arrow: ArrowRows | None = None
 
     def run(self, *, is_quick: bool = False) -> None:
-        """Start it, so that its rows wait on the connection. Raises errors.Error.
+        """Start the query and leave its rows pending on the connection. Raises errors.Error.
 
-        is_quick: it would rather run again for Arrow than wait for the connection to be made ready for that.
+        `is_quick` skips preparing the connection for Arrow export; the query is rerun if Arrow is requested later.
         """
         self.give_up()
         if self._wants_arrow is None and not is_quick:
@@ -95,7 +92,7 @@ class Opening:
             self._columns = self._named(columns_of(self._connection))
 
     def give_up(self) -> None:
-        """The rows of the last `run` are not wanted: the connection is free for another."""
+        """Discard the rows of the last `run`, which frees the connection."""
         if self._arrow is not None:
             self._arrow.close()
             self._arrow = None
@@ -108,7 +105,7 @@ class Opening:
         on_close: Callable[[], None] | None = None,
         interrupt: Callable[[], None] | None = None,
     ) -> Result:
-        """The result after `run`. source: of rows as values, if that is not the connection."""
+        """Return the result after `run`. `source` replaces the connection as the source of Python rows."""
         return Result(
             self._columns,
             "SELECT",
@@ -125,15 +122,15 @@ class Opening:
         return tuple(replace(column, name=name) for column, name in zip(columns, self._names, strict=True))
 
     def _is_known_unwanted(self, wants: WantsArrow) -> bool:
-        """Whether it wants no Arrow, if that is found out without loading what Arrow needs. Raises errors.Error."""
+        """Return whether `wants` is known to decline Arrow, without loading Arrow. Raises errors.Error."""
         columns = None if self._parameters else duck.columns_without_relation(self._connection, self._sql)
         return columns is not None and not wants(self._named(columns))
 
     def _run_for_arrow(self, wants: WantsArrow) -> bool:
-        """Whether the rows come as it wants them now."""
+        """Try to start the query in the requested format, and return whether it was started."""
         is_sure = isinstance(wants, Always)
         if not is_sure and draws(self._sql):
-            return False  # Asking for the columns would draw values that nobody gets.
+            return False  # Describing the columns would waste sequence values.
         duck.abandon(self._connection)
         if isinstance(wants, Always) and wants.is_plain and not self._parameters:
             from .arrow import open_plain_rows
@@ -147,7 +144,7 @@ class Opening:
         except Error as error:
             is_stopped = isinstance(error, QueryCanceledError) or error.sqlstate == OUT_OF_MEMORY
             if error.position is None and not is_stopped:
-                return False  # DuckDB tells where a mistake is when the text itself is run.
+                return False  # DuckDB reports the error position when the text itself is run.
             raise
         columns = self._named(columns_of(relation))
         types = wants(columns)

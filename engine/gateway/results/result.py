@@ -1,9 +1,8 @@
-"""What a statement gives back: columns, rows that stream, as Python values or as Arrow, and a command tag.
+"""A `Result` holds a statement's columns, its command tag, and rows that stream as Python values or Arrow.
 
-Promises: rows are fetched as the reader asks for them, in batches; an error while fetching is an `errors.Error` like
-any other, and ends the rows. What DuckDB holds for rows that are still to come is given up with the last row, with an
-error, and by `close`.
-Leaves to others: how rows look on a screen or a wire; when the connection behind a result is needed (`session.py`).
+Rows are fetched in batches on demand. A fetch error is an `errors.Error` and ends the stream. DuckDB's resources are
+released after the last row, on an error, and by `close`. Formatting is handled elsewhere, and `session.py` decides when
+a result must release its connection.
 """
 
 from __future__ import annotations
@@ -47,18 +46,17 @@ _READER_STOP_S = 10.0
 _T = TypeVar("_T")
 
 LIVE = "SUBSCRIBE"
-"""The tag of a result whose rows come as things happen."""
+"""This command tag marks a result that streams events as they happen."""
 
 
 class Result:
-    """The outcome of one statement.
+    """A `Result` is the outcome of one statement.
 
-    columns: empty for a statement without rows. tag: PostgreSQL's command tag, such as `INSERT 0 3` or `SELECT`.
-    rowcount: rows changed or returned, −1 where it is not known before the rows are read. source: where the rows wait.
-    text: the statement, for the positions of errors that come with a row, if `source` runs just that. on_close: called
-    once, when no more rows come or the result is closed. interrupt: stops what works for the rows besides the
-    connection they wait on. plan: what the lines of an EXPLAIN say, as plain values. arrow: in place of `source`.
-    kept_rows: how many there are, if they come from the result cache.
+    `columns` is empty for a statement without rows. `tag` is PostgreSQL's command tag, such as `INSERT 0 3`. `rowcount`
+    counts the rows written or returned, or is −1 if unknown before they are read. Pending rows come from `source` or
+    `arrow`. `text` is the statement, used for error positions if `source` runs exactly that text. `on_close` is called
+    once, when the stream ends or is closed. `interrupt` stops producers other than the source connection. `plan` is
+    EXPLAIN's output as serializable values. `kept_rows` is the row count of a cached result.
     """
 
     def __init__(
@@ -82,36 +80,36 @@ class Result:
         self.plan = plan
         self.kept_rows = kept_rows
 
-        # What its session sets.
+        # The session sets the following attributes.
         self.running: Running | None = None
-        """The statement, if its session lets its rows be cancelled."""
+        """This is the running statement, if the session makes fetches cancelable."""
         self.execution: Execution | None = None
-        """Where it is noted what comes of it, until its last row was read."""
+        """This records the statement's statistics and outcome until the last row is read."""
         self.on_error: Callable[[Error], None] | None = None
-        """Told of an error that comes while rows are fetched."""
+        """This callback receives any error raised during a fetch."""
         self.on_last_row: Callable[[], None] | None = None
-        """Called when all rows have left the connection on which they waited, before that runs anything else."""
+        """This is called after the last row has left the connection, before the connection runs anything else."""
         self.on_counted: Callable[[int], None] | None = None
-        """Told how many rows there were, if the last one is read."""
+        """This callback receives the total row count if the last row is read."""
         self.again: Callable[[Sequence[str]], Result] | None = None
-        """Runs the query once more, of which no row was read, for Arrow. Takes what `arrow_types` has."""
+        """This reruns an unread query to get Arrow. Its argument is `arrow_types`."""
         self.query = ""
-        """What `again` runs: in DuckDB's SQL, with its names resolved."""
+        """This is the query that `again` runs, in DuckDB's SQL with names resolved."""
         self.held_arrow: Callable[[], ArrowRows | None] | None = None
-        """Gives all rows as Arrow, if none was read, their values will not do, and their server can send them so."""
+        """This fetches all rows as Arrow, if none was read, Python values are inadequate, and the server can."""
         self.arrow_types: Sequence[str] = ()
-        """The DuckDB types as which its columns come if it is run once more, as a `WantsArrow` tells them."""
+        """A rerun casts the columns to these DuckDB types, given as a `WantsArrow` returns them."""
         self.runs_again = True
-        """Whether running the statement once more is a way to its rows as Arrow."""
+        """This is true if the statement can be rerun to get its rows as Arrow."""
 
-        # Where the rows are that are left: some read ahead, others waiting in one of three places.
+        # The remaining rows are either prefetched, or pending in one of three sources.
         self._ahead = iter(list(rows))
         self._source = source
         self._arrow = arrow
         self._arrow_waits = arrow is not None and arrow.waits
-        """Whether the rows wait in `_arrow`. If not, they are in memory, or it only makes Arrow of the others."""
+        """This is true if rows are pending in `_arrow`, and false if they are in memory or converted from values."""
         self._instead: Result | None = None
-        """The same query, run anew for Arrow."""
+        """This is the result of rerunning the query for Arrow."""
         self._arrow_only = arrow is not None
 
         self._text = text
@@ -125,69 +123,69 @@ class Result:
 
     @property
     def streaming(self) -> bool:
-        """Whether rows are still to come from DuckDB."""
+        """Return whether rows are still to come from DuckDB."""
         return self._source is not None or self._arrow_waits
 
     @property
     def is_live(self) -> bool:
-        """Whether its rows come as things happen, and perhaps without end: nobody may wait for more than are there."""
+        """Return whether this is a possibly endless event stream, whose reader must not wait for a full batch."""
         return self.tag == LIVE
 
     @property
     def source(self) -> RowSource | None:
-        """Where the rows that are still to come wait."""
+        """Return the source of the pending rows, if any."""
         return self._arrow.connection if self._arrow is not None and self._arrow_waits else self._source
 
     @property
     def comes_as_arrow(self) -> bool:
-        """Whether the rows can be read as Arrow only, because that was asked for."""
+        """Return whether Arrow was requested, so that the rows cannot be read as Python values."""
         return self._arrow_only
 
     @property
     def waits_in_duckdb(self) -> bool:
-        """Whether all rows that are left wait on a connection of DuckDB's, in no form yet."""
+        """Return whether all remaining rows are still unconverted on a DuckDB connection."""
         return (
             isinstance(self._source, duck.Connection) and self._arrow is None and not length_hint(self._ahead)
         )
 
     @property
     def ahead(self) -> Iterator[Row]:
-        """The rows that were read from where they wait, and not given out yet."""
+        """Return the rows that were prefetched but not yet consumed."""
         return self._ahead
 
     def fetchmany(self, size: int = BATCH_ROWS) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
         self._check_values()
         return list(islice(self._ahead, size)) or self._pull(size)
 
     def fetchone(self) -> Row | None:
-        """The next row, or None at the end."""
+        """Return the next row, or None at the end."""
         batch = self.fetchmany(1)
         return batch[0] if batch else None
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left. Raises errors.Error."""
+        """Return all remaining rows. Raises errors.Error."""
         self._check_values()
         rows = list(self._ahead)
         return rows + self._pull(None) if rows else self._pull(None)
 
     def __iter__(self) -> Iterator[Row]:
-        """The rows that are left. Those that were not taken can still be fetched."""
+        """Iterate over the remaining rows. Unconsumed rows can still be fetched afterwards."""
         while self.read_ahead():
             yield from self._ahead
 
     def read_ahead(self) -> bool:
-        """Read a batch, if no rows were read ahead. Returns whether there are any. Raises errors.Error."""
+        """Prefetch a batch if the buffer is empty, and return whether it has rows. Raises errors.Error."""
         self._check_values()
         if not length_hint(self._ahead):
             self._ahead = iter(self._pull(BATCH_ROWS))
         return length_hint(self._ahead) > 0
 
     def fetch_record_batch(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.RecordBatchReader:
-        """The rows that are left, as a stream of Arrow batches of at most so many rows, in bounded memory.
+        """Return the remaining rows as a stream of Arrow batches, in bounded memory.
 
-        A query with many rows of which none was read is run anew for it, so that they leave DuckDB as Arrow, unless it
-        was run for that. From then on they are not to be had otherwise. Raises errors.Error, and so does reading.
+        A large, unread query that was not started for Arrow is rerun so that DuckDB produces Arrow. Its rows are then
+        available only as Arrow. Raises errors.Error, and so does reading.
         """
         import pyarrow as pa
 
@@ -195,14 +193,14 @@ class Result:
         return pa.RecordBatchReader.from_batches(schema, self.batches(rows_per_batch))
 
     def fetch_arrow_table(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> pa.Table:
-        """All rows that are left, as `fetch_record_batch` has them, but of the first run. Raises errors.Error."""
+        """Return all remaining rows as an Arrow table, avoiding a rerun where possible. Raises errors.Error."""
         import pyarrow as pa
 
         schema = self._for_arrow(rows_per_batch, is_whole=True).schema
         return pa.Table.from_batches(self.batches(rows_per_batch), schema)
 
     def batches(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> Iterator[pa.RecordBatch]:
-        """The rows that are left, as `fetch_record_batch` has them, one batch after the other. Raises errors.Error."""
+        """Yield the remaining rows as the batches of `fetch_record_batch`. Raises errors.Error."""
         while (batch := self._next_batch(rows_per_batch)) is not None:
             yield batch
 
@@ -220,7 +218,7 @@ class Result:
         return self._source is None and length_hint(self._ahead) <= most_rows
 
     def take_all(self, take: Callable[[duck.Connection], Any]) -> Any:
-        """The frame, or arrays by name, that `take` makes of all rows, where `waits_in_duckdb`. Raises errors.Error."""
+        """Fetch all rows as a frame or named arrays with `take`. Requires `waits_in_duckdb`. Raises errors.Error."""
         self._check_values()
         source, self.again = self._source, None
         if not isinstance(source, duck.Connection):
@@ -238,22 +236,22 @@ class Result:
         return taken
 
     def copy_to(self, copy: Copy) -> None:
-        """Have a copy see the rows, of which none was read yet, as they leave where they wait."""
+        """Pass the rows to `copy` as they are fetched. No row may have been read yet."""
         if self._arrow is None:
             self._copy = copy
         else:
             self._arrow.pass_through(copy.passing)
 
     def _pass_copy(self) -> None:
-        """The rows leave in a form that the copy does not take."""
+        """Detach the copy, because the rows are being fetched in a format that it cannot store."""
         copy, self._copy = self._copy, None
         if copy is not None:
             copy.taken()
 
     def before_rows(self, call: Callable[[], None]) -> None:
-        """Call this now if the statement has run to its end, else whenever rows were read, before they are given out.
+        """Run `call` now if the statement has finished, otherwise after each fetch, before its rows are returned.
 
-        What it raises is raised to the reader.
+        Its exceptions propagate to the reader.
         """
         if self.streaming:
             self._before_rows = call
@@ -261,10 +259,9 @@ class Result:
             call()
 
     def keep(self, count: int) -> bool:
-        """Read up to `count` rows ahead. Returns whether that was all, so that the connection behind them is free.
+        """Prefetch up to `count` rows, and return whether that exhausted the result and freed its connection.
 
-        An error on the way is this result's, not that of the statement that needs the connection: it is raised when
-        the rows are asked for.
+        An error is deferred until this result is read, so it does not fail the statement that needs the connection.
         """
         rows = list(self._ahead)
         self.again = self.held_arrow = None
@@ -285,15 +282,12 @@ class Result:
         return not self.streaming
 
     def check(self) -> None:
-        """Raise what went wrong while rows were read ahead or moved, which is else raised when they are asked for."""
+        """Raise any error that was deferred while rows were prefetched or spilled."""
         if self._failure is not None:
             raise self._failure
 
     def move(self, directory: Path) -> None:
-        """Let the rows that are left wait in a file in this directory.
-
-        An error on the way is this result's, as in `keep`.
-        """
+        """Spill the remaining rows to a file in `directory`. Errors are deferred, as in `keep`."""
         arrow, source = self._arrow, self._source
         try:
             if arrow is not None and self._arrow_waits:
@@ -313,13 +307,13 @@ class Result:
             self._end()
 
     def complete(self, directory: Path) -> None:
-        """Run the statement to its end now. Rows beyond one batch wait in this directory. Raises errors.Error."""
+        """Run the statement to completion, spilling rows beyond one batch to `directory`. Raises errors.Error."""
         if self.streaming and not self.keep(BATCH_ROWS):
             self.move(directory)
         self.check()
 
     def take(self, connection: duck.Connection) -> None:
-        """The connection on which the rows wait is this result's own: it is closed when no more rows come."""
+        """Take ownership of the source connection, and close it when the stream ends."""
         before = self._on_close
 
         def close() -> None:
@@ -337,9 +331,9 @@ class Result:
             self._interrupt()
 
     def close(self) -> None:
-        """Give up the rows that were not read. Closing twice is fine."""
+        """Discard the unread rows. This is idempotent."""
         self._closed = True
-        deque(self._ahead, maxlen=0)  # Whoever iterates over them gets no more.
+        deque(self._ahead, maxlen=0)  # This also ends any active iteration.
         self._give_up()
         if self._instead is not None:
             self._instead.close()
@@ -358,11 +352,11 @@ class Result:
             self._failure = error
             if (
                 self.running is None or not self.running.busy
-            ):  # Otherwise its reader ends it, or a later call.
+            ):  # Otherwise the reader, or a later call, ends the stream.
                 self._end()
 
     def __del__(self) -> None:
-        # Nobody can ask for the rows. The connection they wait on may run another statement by now: it is left alone.
+        # Do not touch the source connection, which may be running another statement by now.
         if self.streaming:
             if self.execution is not None:
                 self.execution.measure = None
@@ -383,14 +377,14 @@ class Result:
             )
 
     def _pull(self, size: int | None) -> list[Row]:
-        """Up to `size` rows of those that are still to come (None: all), for a reader who may be cancelled."""
+        """Fetch up to `size` pending rows (None: all) as a cancelable operation."""
         if self._source is None:
             self.check()
             return []
         return self._for_reader(lambda: self._read(size))
 
     def _for_reader(self, read: Callable[[], _T]) -> _T:
-        """What `read` returns, for a reader who may be cancelled."""
+        """Call `read` as a cancelable operation and return its result."""
         running = self.running
         if running is None:
             return read()
@@ -403,29 +397,29 @@ class Result:
             self._check_open()  # After `enter`: either `abort` and `stop_reader` see that it is busy, or this raises.
             return read()
         except QueryCanceledError as error:
-            # Whoever waits for rows of a shard is told that it was cancelled, but not why.
+            # A reader waiting for a shard's rows sees the cancellation, but not its cause.
             raise running.error or error from None
         finally:
             running.leave()
 
     def _read(self, size: int | None) -> list[Row]:
-        """Up to `size` rows of those that are still to come (None: all); after an error there are no more."""
+        """Fetch up to `size` pending rows (None: all). An error ends the stream."""
         source = self._source
         if source is None:
             return []
-        self.again = None  # The rows that were read must not come again.
+        self.again = None  # A rerun would repeat the rows already read.
         fetch = source.fetchall if size is None else partial(source.fetchmany, size)
         rows: list[Row] = self._ending(lambda: duck.guarded(fetch, self._text))
         self._note_rows(len(rows))
         if self._copy is not None:
             self._copy.add(rows)
-        # DuckDB gives fewer rows than it is asked for only at the end: one question less for a small result.
+        # DuckDB returns a short batch only at the end, which saves one call for a small result.
         if size is None or not rows or (len(rows) < size and isinstance(source, duck.Connection)):
             self._finish()
         return rows
 
     def _ending(self, read: Callable[[], _T]) -> _T:
-        """What `read` returns of the rows that are still to come; an error is their end."""
+        """Return the result of `read`, and end the stream if it fails."""
         try:
             found = read()
             if self._before_rows is not None:
@@ -440,7 +434,7 @@ class Result:
         return found
 
     def _fail(self, error: Error) -> Error:
-        """No more rows come, because of this error, which is returned."""
+        """End the stream with an error, and return that error."""
         if self.execution is not None:
             self.execution.fail(error)
         self._end()
@@ -449,7 +443,7 @@ class Result:
         return error
 
     def _for_arrow(self, batch_rows: int, *, is_whole: bool = False) -> ArrowRows:
-        """The rows that are left, which come as Arrow from now on. is_whole: all are kept. Raises errors.Error."""
+        """Return the remaining rows as Arrow. `is_whole` means that the caller keeps them all. Raises errors.Error."""
         self._check_open()
         if batch_rows < 1:
             raise ProgrammingError("batch size must be at least 1", sqlstate="22023")
@@ -471,7 +465,7 @@ class Result:
         return self._arrow
 
     def _waiting_arrow(self, *, is_whole: bool) -> ArrowRows | None:
-        """The rows that are left, if they can leave where they wait as the Arrow that is wanted."""
+        """Return the remaining rows if their source can export the requested Arrow directly, otherwise None."""
         from .arrow import waiting_rows
 
         source, held = self._source, self.held_arrow
@@ -484,28 +478,28 @@ class Result:
             return None
         if held is not None:
             return self._ending(held)
-        # DuckDB brings all rows into memory for that, beyond its limit: it is not for who wants a stream.
+        # This export materializes all rows outside DuckDB's memory limit, so it is unfit for streaming.
         if not (is_whole and isinstance(source, duck.Connection) and duck.is_exporting(source)):
             return None
         return self._for_reader(lambda: self._ending(lambda: waiting_rows(source, self.columns, self._text)))
 
     def _values_will_do(self) -> bool:
-        """Whether Arrow is better made of values than by a second run: they are few, or numbers are drawn for them."""
+        """Return whether to convert Python values instead of rerunning: they are few, or consume a sequence."""
         if any(self.arrow_types) or not are_exact(self.columns, []):
             return False
         if self.execution is not None and draws(self.execution.statement) and are_exact(self.columns, None):
             return True
         rows = self._pull(BATCH_ROWS)
         if self.streaming and len(rows) < BATCH_ROWS:
-            rows += self._pull(BATCH_ROWS)  # Only DuckDB's own connections tell their end by fewer rows.
+            rows += self._pull(BATCH_ROWS)  # A short batch marks the end only on DuckDB connections.
         is_enough = not self.streaming and are_exact(self.columns, rows)
         self._ahead = iter(rows if is_enough else ())
         return is_enough
 
     def _run_again(self, again: Callable[[Sequence[str]], Result]) -> Result:
-        """Let the rows come from the same query, run for Arrow."""
+        """Rerun the query for Arrow, and read the rows from the new result."""
         if self.running is not None:
-            self.running.on_end = None  # It is one statement still, and counts once.
+            self.running.on_end = None  # The rerun counts as the same statement.
         self._give_up()
         self._arrow_only = True
         try:
@@ -516,7 +510,7 @@ class Result:
         return self._instead
 
     def _next_batch(self, size: int) -> pa.RecordBatch | None:
-        """One to `size` more rows; None at the end."""
+        """Return a batch of 1 to `size` rows, or None at the end."""
         rows = self._for_arrow(size)
         if self._instead is not None:
             return self._instead._next_batch(size)
@@ -531,20 +525,19 @@ class Result:
         return batch
 
     def _note_rows(self, count: int) -> None:
-        """So many more have left where they waited."""
         self._count += count
         if self.execution is not None:
             self.execution.rows += count
 
     def _give_up(self) -> None:
-        """No more rows are wanted from where they wait."""
+        """Abandon the pending rows and end the stream."""
         if isinstance(self._source, duck.Connection):
             with suppress(Error):  # Its session may be closed already.
                 duck.abandon(self._source)
         self._end()
 
     def _finish(self) -> None:
-        """The last row has come."""
+        """Run the completion callbacks after the last row, and end the stream."""
         if self._copy is not None:
             self._copy.end()
         if self.on_counted is not None:
@@ -554,9 +547,9 @@ class Result:
         self._end()
 
     def _end(self) -> None:
-        """No more rows come from where they waited."""
+        """End the stream and release its source."""
         if self._arrow is not None and self._arrow_waits:
-            self._arrow.close()  # First: so long its connection does nothing else.
+            self._arrow.close()  # Close this first, because it occupies the connection.
             self._arrow_waits = False
         self._source = self._copy = None
         if self.running is not None:
@@ -567,6 +560,6 @@ class Result:
 
 
 def columns_of(connection: duck.Connection | duck.Relation) -> tuple[Column, ...]:
-    """The columns of the statement that `connection` ran last, or of a relation. Raises errors.Error."""
-    description = duck.guarded(lambda: connection.description)  # A relation is bound again for it.
+    """Return the columns of a relation, or of a connection's last statement. Raises errors.Error."""
+    description = duck.guarded(lambda: connection.description)  # This rebinds a relation.
     return tuple(Column(str(item[0]), str(item[1])) for item in description or ())

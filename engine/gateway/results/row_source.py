@@ -1,4 +1,4 @@
-"""Where the rows of an open result wait, and how many of them are fetched at once."""
+"""This module defines the interface of a result's row source, and the batch sizes for fetching."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from ...types import Column, Row
 BATCH_ROWS = 2048
 ARROW_BATCH_ROWS = 16_384
 ARROW_NESTING = 60
-"""Arrow's readers refuse schemas of about 64 levels, some of which are not the type's."""
+"""Arrow's readers reject schemas about 64 levels deep, including some levels outside the column type."""
 
 
 def nests_too_deep(columns: Sequence[Column]) -> bool:
-    """Whether values may be nested deeper than Arrow takes: no type has fewer brackets than levels."""
+    """Return whether a column may exceed Arrow's nesting limit. A type's bracket count bounds its depth."""
     return any(
         len(one.type) > ARROW_NESTING and one.type.count("[") + one.type.count("(") > ARROW_NESTING
         for one in columns
@@ -22,12 +22,12 @@ def nests_too_deep(columns: Sequence[Column]) -> bool:
 
 
 class RowSource(Protocol):
-    """Where rows wait to be fetched: a connection of DuckDB, or what behaves like one."""
+    """A `RowSource` supplies pending rows. It is a DuckDB connection, or an object that behaves like one."""
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end."""
+        """Return up to `size` more rows, or an empty list at the end."""
         ...
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left."""
+        """Return all remaining rows."""
         ...

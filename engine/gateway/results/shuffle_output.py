@@ -1,9 +1,8 @@
-"""Rows of a query that wait, in parts, for those who fetch them.
+"""This module buffers the partitioned output of a shuffle until its destinations fetch it.
 
-Promises: a few megabytes are in memory, the rest in a file without a name. Any number of threads may read a part at the
-same time, each at its own pace.
-Leaves to others: who fetches which part (`cluster/distributed/queries/moved_rows.py`), and how
-(`duckraft.proxy.node.exchange`).
+A few megabytes stay in memory, and the rest spills to an anonymous file. Any number of threads may read a partition
+independently. `cluster/distributed/queries/moved_rows.py` assigns the partitions, and `duckraft.proxy.node.exchange`
+transfers them.
 """
 
 from __future__ import annotations
@@ -28,20 +27,20 @@ _FAILED = "could not buffer rows for a join on other nodes"
 
 
 class OfferedRows:
-    """Until `close`. directory: for the file. rows, bytes: how much it keeps."""
+    """`OfferedRows` buffers shuffle output until `close`, spilling to `directory`. `rows` and `bytes` are its size."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
         self._empty = b""
         self._pieces: defaultdict[int, list[bytes | tuple[int, int]]] = defaultdict(list)
-        """Of each part: an Arrow stream, or where it begins in the file and how long it is."""
+        """Each piece of a partition is an Arrow stream, or that stream's offset and length in the file."""
         self.rows = self.bytes = 0
         self._file: IO[bytes] | None = None
         self._lock = threading.Lock()
         self._is_closed = False
 
     def fill(self, schema: pa.Schema, batches: Iterable[tuple[int, pa.RecordBatch]]) -> None:
-        """Keep these rows, which are `without_views`, each batch in the part of its number. Raises errors.Error."""
+        """Store (partition, batch) pairs whose batches have passed through `without_views`. Raises errors.Error."""
         self._empty = packed(without_views(empty_batch(schema)))
         for part, batch in batches:
             for rows in parts(batch):
@@ -51,13 +50,13 @@ class OfferedRows:
                 self._pieces[part].append(piece if self.bytes <= _IN_MEMORY_BYTES else self._write(piece))
 
     def pieces(self, part: int) -> Iterator[bytes]:
-        """The rows of a part as Arrow streams, the first without rows. Raises OperationalError."""
+        """Yield a partition as Arrow streams, the first of which has no rows. Raises OperationalError."""
         yield self._empty
         for piece in self._pieces.get(part, ()):
             yield piece if isinstance(piece, bytes) else self._read(*piece)
 
     def close(self) -> None:
-        """Nobody gets what is in the file any more. Closing twice is fine."""
+        """Discard the spill file. This is idempotent."""
         with self._lock:
             self._is_closed = True
             if self._file is not None:
@@ -75,7 +74,7 @@ class OfferedRows:
         return start, len(piece)
 
     def _read(self, start: int, length: int) -> bytes:
-        with self._lock:  # The number of a file that was closed may be another one's.
+        with self._lock:  # A closed file's descriptor may have been reused.
             if self._is_closed or self._file is None:
                 raise gone()
             try:
@@ -85,14 +84,14 @@ class OfferedRows:
 
 
 def fetched(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
-    """The rows in the pieces of some offers, one at least, as they are asked for. Raises errors.Error."""
+    """Return a lazy reader over the pieces of one or more shuffle outputs. Raises errors.Error."""
     batches = (batch for pieces in offers for piece in pieces for batch in unpacked(piece))
     first = next(batches)
     return pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
 
 
 def gone() -> OperationalError:
-    """That rows are asked for whose session has gone on, or ended."""
+    """Return the error for fetching rows whose session has moved on or ended."""
     return OperationalError(
         "the rows that another node buffered for this query are no longer available", sqlstate="08006"
     )

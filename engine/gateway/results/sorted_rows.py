@@ -1,6 +1,6 @@
-"""Arrow rows in a canonical form: the same rows give the same table, in whatever order and batches they came.
+"""This module sorts Arrow rows into a canonical table that is independent of input order and batching.
 
-Promises: types and values stay as they are. It needs the memory of the rows about twice more.
+Types and values are preserved. Sorting needs extra memory of about twice the size of the rows.
 """
 
 from __future__ import annotations
@@ -16,12 +16,12 @@ _BATCH_ROWS = 1 << 20
 
 
 def sorted_rows(table: pa.Table) -> pa.Table:
-    """The table, sorted by all columns. Raises errors.Error."""
+    """Return the table sorted by all columns. Raises errors.Error."""
     if table.num_rows < 2:
         return table
     order, batches = _order(table), table.to_batches()
     starts = np.cumsum([0, *(batch.num_rows for batch in batches)])
-    # A power of two, so that a few bytes of padding more or less do not move the ends of batches.
+    # Use a power of two, so that small differences in padding do not move batch boundaries.
     step = min(
         _BATCH_ROWS, 1 << max(0, (_BATCH_BYTES * table.num_rows // max(1, table.nbytes)).bit_length() - 1)
     )
@@ -39,7 +39,7 @@ def sorted_rows(table: pa.Table) -> pa.Table:
 
 
 def _order(table: pa.Table) -> np.ndarray:
-    """The positions of the rows when they are sorted. DuckDB finds them: Arrow sorts no lists or structs."""
+    """Return the row positions in sort order. DuckDB sorts, because Arrow cannot sort lists or structs."""
     names = [f"c{at}" for at in range(table.num_columns)]
     numbered = table.rename_columns(names).append_column("position", pa.array(np.arange(table.num_rows)))
     with converter() as connection:

@@ -1,7 +1,6 @@
-"""The rows of an open result, moved into a file, so that its connection is free without all of them in memory.
+"""This module spills an open result to a file, to free its connection without holding all rows in memory.
 
-Promises: every value comes back as it was. The file has no name in its directory and goes with the object, or with the
-process, however that ends.
+Values are preserved exactly. The file is anonymous, and disappears with the object or the process, even on a crash.
 """
 
 from __future__ import annotations
@@ -19,7 +18,7 @@ _CANNOT = "could not buffer the rows of an open result"
 
 
 class SpilledRows:
-    """A `RowSource` over a file. directory: where the file is."""
+    """`SpilledRows` is a `RowSource` backed by a temporary file in `directory`."""
 
     def __init__(self, source: RowSource, directory: Path) -> None:
         self._left: list[Row] = []
@@ -35,7 +34,7 @@ class SpilledRows:
             raise
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end."""
+        """Return up to `size` more rows, or an empty list at the end."""
         if self._next >= len(self._left):
             self._left, self._next = self._load(), 0
         rows = self._left[self._next : self._next + size]
@@ -43,14 +42,14 @@ class SpilledRows:
         return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left."""
+        """Return all remaining rows."""
         rows, self._left = self._left[self._next :], []
         while more := self._load():
             rows += more
         return rows
 
     def close(self) -> None:
-        """Give up the rows that were not read."""
+        """Discard the unread rows."""
         self._file.close()
 
     def _write(self, source: RowSource) -> None:
@@ -64,6 +63,6 @@ class SpilledRows:
             raise file_error(error, _CANNOT) from None
 
     def _load(self) -> list[Row]:
-        """The next batch. The last one is empty, and is not read twice: `Result` asks no more after it."""
-        rows: list[Row] = pickle.load(self._file)  # Written above, into a file without a name.
+        """Read the next batch. An empty batch marks the end, and `Result` never reads past it."""
+        rows: list[Row] = pickle.load(self._file)  # This object wrote the anonymous file itself.
         return rows

@@ -1,7 +1,8 @@
-"""What a database's sessions share besides DuckDB, and the interfaces of what runs around the engine.
+"""This package has the services that a database's sessions share, and interfaces to components around the engine.
 
-- `sessions.py` lists who is connected, and `access_control.py` decides who may be.
+- `sessions.py` lists the connected sessions, and `access_control.py` decides who may connect.
 - `cluster.py`, `groups.py`, `server.py` and `databases.py` are implemented by `proxy/`; `backups.py` and `standby.py`
   by `backup/`. The gateway only holds them, and an embedded database lacks most.
-- `group_queries.py` asks all replication groups at once. `merged_logs.py` is what an embedded database archives.
+- `group_queries.py` queries all replication groups at once. `merged_logs.py` provides the WAL that an embedded database
+  archives.
 """

@@ -1,9 +1,9 @@
-"""Who may log in, which roles there are, and what is recorded of them: `database.access`.
+"""This module implements `database.access`, which manages logins, roles and auditing.
 
-Promises: a change of roles is in force for the next statement of every session. What a log-in gets to know does not
-tell whether a user exists.
-Leaves to others: the exchange of messages at log-in (`proxy/authentication.py`), which rights a statement needs
-(`executor/privileges/permission.py`), the statements that change roles (`commands/ddl/roles.py`).
+A role change applies to the next statement of every session. A login attempt does not reveal whether a user exists.
+
+Other modules handle the login exchange (`proxy/authentication.py`), the privileges that a statement needs
+(`executor/privileges/permission.py`), and role DDL (`commands/ddl/roles.py`).
 """
 
 from __future__ import annotations
@@ -38,20 +38,23 @@ if TYPE_CHECKING:
     from .sessions import Sessions
 
 EMBEDDED = "embedded"
-"""The protocol of the program that embeds the database, which may do everything."""
+"""This protocol identifies the embedding program, which has all privileges."""
 
 
 JOBS = "jobs"
 """This is the protocol of TTLs and scheduled refreshes, which run as the table's owner."""
 
 _ASK_S = 1.0
-"""How long other nodes may take to tell how many sessions a role has."""
+"""A login waits at most this long for other nodes to report a role's session count."""
 LOST = "terminating connection because its user was dropped or renamed, or can no longer log in"
 
 
 @dataclass(frozen=True, slots=True)
 class _Limits:
-    """statement_s: a user's STATEMENT LIMIT. writes: whether it may change or create any table."""
+    """These are a client's effective limits.
+
+    `statement_s` is its STATEMENT LIMIT, and `writes` is true if it may write or create any table.
+    """
 
     statement_s: float | None
     writes: bool
@@ -61,7 +64,7 @@ class _Limits:
 
 
 class Guarded(Protocol):
-    """What access control needs of the gateway."""
+    """This protocol is the part of the gateway that access control uses."""
 
     catalogs: Catalogs
     cluster: Cluster | None
@@ -71,17 +74,17 @@ class Guarded(Protocol):
 
     @property
     def write_lock(self) -> AbstractContextManager[object]:
-        """Held while the catalog changes."""
+        """Return the lock that is held while the catalog changes."""
 
     def asking(self) -> AbstractContextManager[duck.Connection]:
-        """A connection that belongs to no session."""
+        """Borrow a connection that belongs to no session."""
 
 
 class AccessControl:
-    """Made by the gateway. Safe for threads.
+    """`AccessControl` manages a database's logins and roles. The gateway creates it, and it is thread-safe.
 
-    allow_files: whether remote users may use files, directories, URLs and extensions without having the right.
-    now: the time in seconds since 1970; a test may put another clock in its place.
+    `allow_files` lets remote users use files, directories, URLs and extensions without the privilege. `now` returns
+    Unix time in seconds, and tests may replace it.
     """
 
     def __init__(self, gateway: Guarded, now: Callable[[], float] = time.time) -> None:
@@ -92,28 +95,28 @@ class AccessControl:
         self._closing = Lock()
         self._admitting = Lock()
         self.on_lost: Callable[[], None] = lambda: None
-        """Called when some who have logged in may not be there any more; set by the server, which hangs up on them."""
+        """The server sets this callback to disconnect clients whose role may no longer log in."""
         self._counted: tuple[Access | None, bool] = (None, False)
         self._limits: tuple[Access | None, dict[tuple[str, str], _Limits]] = (None, {})
         self.of_roles = self
-        """That of the database in which roles are changed: all databases of a server have those of its main one."""
+        """This instance owns the roles. All databases of a server share the roles of its main database."""
         self._followers: set[AccessControl] = set()
 
     def follow(self, main: AccessControl) -> None:
-        """From now on have the roles of a server's main database, its audit log, and its rule about files."""
+        """Start sharing the roles, audit log and file access policy of the server's main database."""
         self.of_roles, self.audit, self.allow_files = main, main.audit, main.allow_files
         self.on_lost = main.on_lost
         main._followers.add(self)
         self._take_roles()
 
     def stop_following(self) -> None:
-        """The database is about to close."""
+        """Stop receiving role changes, because the database is about to close."""
         if self.of_roles is not self:
             with self._gateway.write_lock:
                 self.of_roles._followers.discard(self)
 
     def _take_roles(self) -> None:
-        """Put the main database's roles in force, also if they cannot be saved: the next to open this takes them."""
+        """Apply the main database's roles, even if saving fails: they are copied again on the next open."""
         with self._gateway.write_lock:
             changed = self.rules.with_roles_of(self.of_roles.rules)
             if self in self.of_roles._followers and changed != self.rules:
@@ -121,12 +124,12 @@ class AccessControl:
 
     @property
     def rules(self) -> Access:
-        """The roles and grants in force."""
+        """Return the current roles and grants."""
         return self._gateway.catalogs.in_force.access
 
     @property
     def has_users(self) -> bool:
-        """Whether clients must log in."""
+        """Return whether any user exists, in which case clients must log in."""
         rules = self.rules
         if self._counted[0] is not rules:
             self._counted = (rules, rules.has_users)
@@ -134,28 +137,28 @@ class AccessControl:
 
     @cached_property
     def audit(self) -> AuditLog:
-        """What was recorded."""
+        """Return the audit log."""
         directory = self._gateway.directory
         return AuditLog(None if directory is None else directory.path, self._now)
 
     def role_of(self, client: Client) -> Role | None:
-        """The role that a client has logged in as; None if that is gone, or may log in no more."""
+        """Return a client's login role, or None if it no longer exists or may no longer log in."""
         role = self.rules.find_same(client.user, client.identity)
         return role if role is not None and (role.login or client.protocol == JOBS) else None
 
     def end_lost(self) -> None:
-        """Other roles are in force: what is under way for those that are gone, or may log in no more, is undone."""
+        """After a role change, abort the sessions whose role no longer exists or may no longer log in."""
         for member in self._gateway.sessions.members():
             if self.is_lost(member.client):
                 member.give_up(QueryCanceledError(LOST, sqlstate="57P01"))
         self.on_lost()
 
     def is_lost(self, client: Client) -> bool:
-        """Whether a client has logged in as a role that is gone, or may log in no more."""
+        """Return whether a client's login role no longer exists or may no longer log in."""
         return bool(client.identity) and self.role_of(client) is None
 
     def check_same(self, client: Client) -> Role:
-        """The role that a client has logged in as. Raises OperationalError (28000) as `role_of` tells None."""
+        """Return a client's login role. Raises OperationalError (28000) if `role_of` finds none."""
         role = self.role_of(client)
         if role is None:
             raise OperationalError(
@@ -166,12 +169,12 @@ class AccessControl:
         return role
 
     def identity_of(self, user: str) -> str:
-        """That of the role which has this name now; empty if none has. Whoever logs in keeps it."""
+        """Return the identity of the named role, or an empty string if there is none. Clients store it at login."""
         role = self.rules.find(user) if user else None
         return "" if role is None else role.identity
 
     def authenticate_lookup(self, user: str) -> Verifier | None:
-        """What a password is checked with; None for whoever cannot log in, whatever the reason."""
+        """Return a user's password verifier, or None if the user cannot log in for any reason."""
         role = self.rules.find(user)
         if role is None or not role.login:
             return None
@@ -180,10 +183,10 @@ class AccessControl:
         return role.verifier
 
     def admit(self, user: str, join: Callable[[], object]) -> None:
-        """Let a user in who has proved who it is. Raises OperationalError (53300) if it has too many sessions already.
+        """Admit an authenticated user. Raises OperationalError (53300) if it has reached its connection limit.
 
-        join: opens its session, where those are counted: what has none would not be. In a cluster the others are asked
-        behind that, so that of two that come at the same moment on two nodes at least one sees the other.
+        `join` opens the session, which makes the connection count. Other nodes are queried only afterwards, so that at
+        least one of two concurrent logins on different nodes sees the other.
         """
         role = self.rules.find(user)
         if role is None or role.connection_limit is None or role.superuser:
@@ -200,10 +203,10 @@ class AccessControl:
                     raise _too_many(role)
 
     def sessions_of(self, identity: str) -> int:
-        """How many sessions a role has whose clients are connected here."""
+        """Count a role's sessions whose clients are connected to this node."""
         gateways = [one._gateway for one in (self, *self._followers.copy())]
         clients = [member.client for gateway in gateways for member in gateway.sessions.members()]
-        # That in which conditions of its alerts are looked at is nobody's connection.
+        # The session that evaluates the role's alerts is not a client connection.
         return sum(
             client.identity == identity and not client.node and client.protocol != "alerts"
             for client in clients
@@ -219,7 +222,7 @@ class AccessControl:
             )
 
     def may_everything(self, client: Client) -> bool:
-        """Whether nothing that a client sends needs to be looked at."""
+        """Return whether a client is exempt from all privilege checks."""
         return (not client.role or self.rules.is_superuser(client.role)) and self._is_unrestricted_user(
             client
         )
@@ -268,7 +271,7 @@ class AccessControl:
         return role is not None and role.superuser
 
     def may_write(self, client: Client, table: tuple[str, str] | None = None) -> bool:
-        """Whether a client may change rows of a table, or for None of any: it has other ways to block writers then."""
+        """Return whether a client may write a table (None: any table), and so could block writers anyway."""
         if not self.has_users or self.may_everything(client):
             return True
         if table is None:
@@ -276,7 +279,7 @@ class AccessControl:
         return self.rules.may_write(client.current_user, (RELATION, *table))
 
     def statement_limit_s(self, client: Client) -> float | None:
-        """How long a client's statements may run at most, whatever its session sets; None for any time."""
+        """Return a client's statement time limit, which session settings cannot raise, or None if unlimited."""
         return self._limits_of(client).statement_s
 
     def quota(self, client: Client) -> Quota:
@@ -289,7 +292,7 @@ class AccessControl:
         return client.identity if is_own else self.identity_of(client.role)
 
     def _limits_of(self, client: Client) -> _Limits:
-        """Computed once for each version of the roles: every statement asks."""
+        """Return a client's limits, cached per version of the roles because every statement needs them."""
         rules, (known, limits) = self.rules, self._limits
         if known is not rules:
             self._limits = rules, (limits := {})
@@ -298,7 +301,7 @@ class AccessControl:
         return found
 
     def keep_files_out(self) -> None:
-        """From now on connections can be closed to files, and what an extension has does not load it by its name."""
+        """Enable blocking file access per connection, and disable extension autoloading unless `allow_files`."""
         with self._closing:
             if self._keeps_out:
                 return
@@ -314,7 +317,7 @@ class AccessControl:
                 duck.execute(connection, "SET GLOBAL autoload_known_extensions = false")
 
     def change(self, change: Callable[[Access], Access]) -> None:
-        """Put other roles and grants in force, made of those that are. Raises errors.Error."""
+        """Apply `change` to the current roles and grants, and publish the result. Raises errors.Error."""
         with self._gateway.write_lock:
             catalog = self._gateway.catalogs.in_force
             changed = change(catalog.access)
@@ -324,14 +327,14 @@ class AccessControl:
             self.share_roles()
 
     def share_roles(self) -> None:
-        """Have the other databases of the server take the roles in force."""
+        """Propagate the current roles to the server's other databases."""
         for follower in self._followers.copy():
             follower._take_roles()
 
     def record(
         self, client: Client, event: str, statement: str = "", outcome: str = "00000", *, session: str = ""
     ) -> None:
-        """Write a line into the audit log. event: `statement`, `log-in` or `refused`. outcome: an SQLSTATE."""
+        """Write an audit record. `event` is `statement`, `log-in` or `refused`, and `outcome` is an SQLSTATE."""
         about: Mapping[str, str] = {
             "user": client.user,
             "protocol": client.protocol,
@@ -363,7 +366,7 @@ def _limits(rules: Access, user: str, current: str) -> _Limits:
 
 
 def _with_access(catalog: Catalog, changed: Access) -> Catalog:
-    """The catalog with other roles and grants, whose alerts follow their owners."""
+    """Return the catalog with new roles and grants, and with alert owners updated to match."""
     names = {role.identity: role.name for role in changed.roles.values()}
     owners = {role.name: names.get(role.identity, PUBLIC) for role in catalog.access.roles.values()}
     return replace(catalog.with_access(changed), alerts=catalog.alerts.with_owners(owners))

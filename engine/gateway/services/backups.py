@@ -1,7 +1,7 @@
-"""The archive as statements see it: what it tells of itself, and what it can be told.
+"""This module defines the interface through which statements inspect and control the backup archive.
 
-A database knows it as `Gateway.backups`, which loads it at the first use.
-Leaves to others: doing it (`backup`), the commands and who may give them (`admin`), that they run on the primary.
+`Gateway.backups` loads the implementation, from `backup`, on first use. `admin` defines the commands and their
+privileges. The caller must run them on the primary.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class ArchiveStatus:
-    """A row of `duckraft.archive`."""
+    """This is a row of `duckraft.archive`."""
 
     location: str
     state: str
@@ -33,7 +33,7 @@ class ArchiveStatus:
 
 @dataclass(frozen=True, slots=True)
 class BackupInfo:
-    """A row of `duckraft.backups`."""
+    """This is a row of `duckraft.backups`."""
 
     backup: str
     restores_from: datetime
@@ -46,7 +46,10 @@ class BackupInfo:
 
 @dataclass(frozen=True, slots=True)
 class CommitInfo:
-    """A row of SHOW COMMITS. transaction: None for a change of the catalog. did: verbs and tables, never values."""
+    """This is a row of SHOW COMMITS.
+
+    `transaction` is None for a catalog change. `did` lists verbs and tables, never values.
+    """
 
     position: int
     committed_at: datetime
@@ -56,10 +59,10 @@ class CommitInfo:
 
 @dataclass(frozen=True, slots=True)
 class Verification:
-    """What VERIFY BACKUP has found to be right.
+    """A `Verification` reports a successful VERIFY BACKUP.
 
-    result: `same` as the running database; only `restored` for one of an earlier timeline. commits: that
-    were replayed. tables, rows: that the restored database had.
+    `result` is `same` if the backup matches the running database, or just `restored` for an earlier timeline. `commits`
+    counts the replayed commits. `tables` and `rows` describe the restored database.
     """
 
     backup: str
@@ -72,7 +75,7 @@ class Verification:
 
 @dataclass(frozen=True, slots=True)
 class RestoredTable:
-    """A table that is back. last_commit_at: of the last commit of the database that it includes."""
+    """This describes a restored table. `last_commit_at` is the time of the last database commit that it includes."""
 
     table: str
     rows: int
@@ -81,36 +84,39 @@ class RestoredTable:
 
 
 class Backups(Protocol):
-    """Safe for threads. Methods raise errors.Error, 55000 without an archive; they end if their statement must stop."""
+    """`Backups` is the thread-safe interface to the archive.
+
+    Methods stop when their statement is canceled. They raise errors.Error, with 55000 if there is no archive.
+    """
 
     def configure(self, **fields: str | float) -> None:
         """Change fields of the catalog's `ArchiveSettings`."""
         ...
 
     def status(self) -> ArchiveStatus:
-        """As this node knows it; the store is not asked."""
+        """Return the archive status as this node knows it, without contacting the store."""
         ...
 
     def backups(self) -> list[BackupInfo]:
-        """The base backups of this database, oldest first."""
+        """Return this database's base backups, oldest first."""
         ...
 
     def back_up(self, *, is_full: bool) -> BackupInfo:
-        """Make a base backup. is_full: it shares no blocks with earlier ones."""
+        """Take a base backup. With `is_full`, it shares no blocks with earlier backups."""
         ...
 
     def commits(
         self, since_us: int, until_us: int | None, table: tuple[str, str] | None, limit: int
     ) -> list[CommitInfo]:
-        """The last so many between two moments, oldest first. table: (schema, name) of one that they must change."""
+        """Return the last `limit` commits in a time range, oldest first. `table` (schema, name) filters them."""
         ...
 
     def verify(self, backup: str | None) -> Verification:
-        """Restore a base backup, for None the newest, and compare. Raises XX001 for damage or a difference."""
+        """Restore a base backup (None: the newest) and compare it. Raises XX001 for corruption or a mismatch."""
         ...
 
     def restore_table(
         self, table: tuple[str, str], name: tuple[str, str] | None, time_us: int | None, position: int | None
     ) -> RestoredTable:
-        """Bring a table back as it was at a moment, or at a position. name: another (schema, name) than its own."""
+        """Restore a table as of a time or WAL position, optionally under a new (schema, name)."""
         ...

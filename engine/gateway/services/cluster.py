@@ -1,10 +1,11 @@
-"""The cluster as the engine of one of its nodes sees it; an embedded database has none (`Gateway.cluster` is None).
+"""This module defines the engine's interface to its cluster. An embedded database has no `Gateway.cluster`.
 
-Every node of a cluster has a replica of the whole database. One of them is the primary: changes are made there and go
-to the others by one replicated log. Positions are indexes of that log: they only grow, and what a replica that has
-applied a position shows is the same on every node.
-Leaves to others: how that is done (`replication`), which statements go where (`cluster/forwarding/forwarding.py`), what
-admin commands say of it (`admin`).
+Every node has a replica of the whole database. Writes run on the primary and reach the other nodes through one Raft
+log. Positions are indexes into that log. They only grow, and replicas that have applied the same position have the same
+data.
+
+`replication` implements replication, `cluster/forwarding/forwarding.py` routes statements, and `admin` has the
+administrative commands.
 """
 
 from __future__ import annotations
@@ -33,12 +34,13 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaState:
-    """The replica of one node, as the asked node knows it.
+    """A `ReplicaState` describes one node's replica, as seen by the reporting node.
 
-    role: `primary`, `replica`, `learner` (it has no vote yet) or `unknown`. position: up to where it has the log.
-    applied: up to where it shows it; None if that is not known here. lag_entries, lag_bytes: what it lacks of the
-    primary's log. lag_s: how old the oldest entry is that it lacks; 0 if it lacks none; None if that is not known.
-    in_sync: whether a SYNC commit waits for it.
+    - `role` is `primary`, `replica`, `learner` (not yet a voter) or `unknown`.
+    - `position` is the last log entry received, and `applied` the last one applied (None if unknown here).
+    - `lag_entries` and `lag_bytes` measure how much of the primary's log is missing.
+    - `lag_s` is the age of the oldest missing entry: 0 if none is missing, None if unknown.
+    - `in_sync` is true if SYNC commits wait for this replica.
     """
 
     node: str
@@ -54,9 +56,9 @@ class ReplicaState:
 
 @dataclass(frozen=True, slots=True)
 class ClusterEvent:
-    """Something that happened to the cluster, as this node saw it. at: in seconds since 1970.
+    """A `ClusterEvent` is an event that this node observed at Unix time `at`.
 
-    kind: one word, such as `primary` (there is a new one), `no_primary`, `joined`, `removed`, `lost`.
+    `kind` is one word, such as `primary` (a new primary), `no_primary`, `joined`, `removed` or `lost`.
     """
 
     at: float
@@ -67,13 +69,14 @@ class ClusterEvent:
 
 @dataclass(frozen=True, slots=True)
 class NodeState:
-    """A member of the cluster.
+    """A `NodeState` describes a member of the cluster.
 
-    state: `active` or `draining`. is_present: whether it is heard from. health: from 0, of no use, to 100.
-    recovery: what happens when it comes back after a failure: `immediate`, `delayed 30s`, `manual`. ailments: why its
-    health is not 100. clock_ahead_s: by how much its clock is ahead of the asked node's; None if that is not known.
-    is_joining: whether it still copies the database, or has just done so; it was never heard from. duckdb: the version
-    of its DuckDB; empty if that is not known.
+    - `state` is `active` or `draining`, and `is_present` is true while its heartbeats arrive.
+    - `health` ranges from 0 (unusable) to 100, and `ailments` lists the problems that lower it.
+    - `recovery` is the policy for rejoining after a failure: `immediate`, `delayed 30s` or `manual`.
+    - `clock_ahead_s` is how far its clock is ahead of the reporting node's, or None if unknown.
+    - `is_joining` means that it is copying the database, or has just finished, and has sent no heartbeat yet.
+    - `duckdb` is its DuckDB version, or empty if unknown.
     """
 
     name: str
@@ -94,7 +97,7 @@ class NodeState:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaChecksums:
-    """What a node's replica holds. position: up to where it had applied the log then."""
+    """These are the checksums of a node's replica as of the applied log `position`."""
 
     node: str
     position: int
@@ -102,137 +105,137 @@ class ReplicaChecksums:
 
 
 class PrimarySession(Protocol):
-    """A session at the primary, used like one of the embedded database."""
+    """A `PrimarySession` is a remote session on the primary that is used like an embedded session."""
 
     def execute(self, sql: str, parameters: Parameters = None, *, arrow: WantsArrow | None = None) -> Result:
-        """Run one statement there. Raises errors.Error; `outcome_known` is false if the connection was lost."""
+        """Run a statement remotely. Raises errors.Error; `outcome_known` is false if the connection was lost."""
         ...
 
     def submit(self, batch: Sequence[Request], arrow: WantsArrow | None = None) -> Task[Result]:
-        """Run requests there in one round trip, as `Session.submit` does. Raises as `execute`.
+        """Run requests remotely in one round trip, like `Session.submit`. Raises the same errors as `execute`.
 
-        Unless the task has moved to a thread, its result can be read without a wait.
+        Unless the task has moved to a thread, its result can be read without blocking.
         """
         ...
 
     @property
     def takes_rows(self) -> bool:
-        """Whether `hand_in` works: a primary of an earlier version does not know it."""
+        """Return whether the primary supports `hand_in`, which older versions do not."""
         ...
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
-        """Send some rows ahead: the next statement reads all of them as the table `storage.rows.HANDED_IN`.
+        """Upload rows that the next statement reads as the table `storage.rows.HANDED_IN`.
 
-        None: they shall be forgotten. Raises errors.Error.
+        None discards the rows uploaded so far. Raises errors.Error.
         """
         ...
 
     def take_notices(self) -> list[Notice]:
-        """What there is to tell about the statements that succeeded since the last call."""
+        """Return the notices of the statements that succeeded since the last call."""
         ...
 
     def cancel(self) -> None:
-        """Stop what runs there; any thread may call it."""
+        """Cancel the running statement. Any thread may call this."""
         ...
 
     def close(self) -> None:
-        """End it. Closing twice is fine."""
+        """Close the session. This is idempotent."""
         ...
 
     @property
     def in_transaction(self) -> bool:
-        """Whether BEGIN has begun a transaction there that is not ended."""
+        """Return whether the remote session has an open explicit transaction."""
         ...
 
     @property
     def closed(self) -> bool:
-        """Whether it was closed, or the connection was lost."""
+        """Return whether the session was closed or its connection was lost."""
         ...
 
 
 class SharedReads(Protocol):
-    """How other nodes help a query of this one to read; see `executor/queries/replica_scan.py`. Nodes go by their
-    numbers.
+    """`SharedReads` lets a local query scan shards on other nodes (`executor/queries/replica_scan.py`).
 
-    Every method may be called from any thread.
+    Nodes are identified by number. All methods are thread-safe.
     """
 
     def readers(self) -> tuple[Sequence[Reader], Balancer]:
-        """The nodes that can read now, this one first, and how to deal shards to them."""
+        """Return the nodes available for reads, this node first, and the policy that assigns shards to them."""
         ...
 
     def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
-        """Put a mark into the cluster's log, and return its name when it had its turn here.
+        """Append a snapshot marker to the Raft log, and return its name once it has been applied locally.
 
-        Then `look` was called, by another thread, and the nodes that the request names have their snapshots or will
-        have them (`executor/queries/replica_snapshots.py`): all show just what stands before the mark. Raises
-        errors.Error.
+        By then another thread has called `look`, and the nodes named in `request` have taken or will take their
+        snapshots (`executor/queries/replica_snapshots.py`). All snapshots contain exactly the entries before the
+        marker. Raises errors.Error.
         """
         ...
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
-        """Have a node keep its snapshots of a mark until what this returns is called, which never raises.
+        """Wait for a node's snapshots at a marker, and pin them. Raises errors.Error.
 
-        Returns when they are there. Raises errors.Error.
+        The returned function releases them and never raises.
         """
         ...
 
     def read(self, node: int, mark: str, shard: int, query: bytes) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query (`storage/operations.py`) on a node's snapshot of a shard of the database.
+        """Yield the rows of a query (`storage/operations.py`) on a node's snapshot of a database shard.
 
-        None now and then while there are none yet. Raises errors.Error; closing it stops the query there.
+        It periodically yields None while no rows are ready. Closing the generator cancels the remote query. Raises
+        errors.Error.
         """
         ...
 
 
 class Cluster(Protocol):
-    """Every method may be called from any thread."""
+    """`Cluster` is a node's interface to its cluster. All methods are thread-safe."""
 
     @property
     def node(self) -> str:
-        """The name of this node."""
+        """Return this node's name."""
         ...
 
     @property
     def store(self) -> Store:
-        """The coordination store."""
+        """Return the coordination store."""
         ...
 
-    # What statements need.
+    # Statements use the following members.
 
     @property
     def is_primary(self) -> bool:
-        """Whether changes can be made here now. No promise: a commit finds out."""
+        """Return whether this node believes that it is the primary. Only a commit confirms it."""
         ...
 
     def is_primary_still(self, timeout_s: float) -> bool:
-        """Whether no other node had become the primary when this was asked. False if nobody can tell in time."""
+        """Confirm that no other node was primary when the call began. Return False on timeout."""
         ...
 
     @property
     def has_quorum(self) -> bool:
-        """Whether most nodes are there, as far as was heard: if not, waiting for a primary is of no use."""
+        """Return whether a majority of nodes appears alive. Without one, waiting for a primary is futile."""
         ...
 
     @property
     def without_primary_s(self) -> float | None:
-        """For how long no primary is known, once that is longer than an election takes; None before, and with one."""
+        """Return how long no primary has been known, or None unless that exceeds the time of an election."""
         ...
 
     @property
     def position(self) -> int:
-        """Up to where the log is applied here."""
+        """Return the last log position applied on this node."""
         ...
 
     def open_session(self, client: Client, timeout_s: float) -> PrimarySession:
-        """A session at the primary, for the same client; waits for a failover that is under way.
+        """Open a session for a client on the primary, waiting for any failover in progress.
 
         Raises OperationalError (57P03) if there is no primary in time.
         """
         ...
 
     def open_reader(self, node: str, client: Client, timeout_s: float) -> PrimarySession:
-        """A session at another node, for the same client and for what changes nothing. Raises errors.Error."""
+        """Open a session for a client's reads on another node. Raises errors.Error."""
         ...
 
     def wait_readable(
@@ -244,101 +247,100 @@ class Cluster(Protocol):
         position: int = 0,
         only_definitions: bool = False,
     ) -> None:
-        """Return when this node shows what such a read must include, and at least `position`.
+        """Wait until this node satisfies a consistency level and has applied at least `position`.
 
-        only_definitions: of that, the catalog is enough, whatever rows are still to come.
-        On the primary, STRONG means that it is the primary still. Raises OperationalError (57P03, retryable).
+        With `only_definitions`, only the catalog must be that recent. On the primary, STRONG confirms its leadership.
+        Raises OperationalError (57P03, retryable).
         """
         ...
 
     @property
     def reads(self) -> SharedReads:
-        """What queries need that several nodes read."""
+        """Return the interface for queries that scan on several nodes."""
         ...
 
-    # What admin commands tell. What this node has heard counts, so that it can be asked when there is no quorum.
+    # Admin commands read the following state. It is this node's view, so it is available without a quorum.
 
     def nodes(self) -> Sequence[NodeState]:
-        """The members, by name."""
+        """Return the members, sorted by name."""
         ...
 
     def replicas(self) -> Sequence[ReplicaState]:
-        """The replica of each member, by name."""
+        """Return each member's replica state, sorted by name."""
         ...
 
     def events(self) -> Sequence[ClusterEvent]:
-        """What happened lately, oldest first; a bounded number."""
+        """Return a bounded number of recent events, oldest first."""
         ...
 
     def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
-        """The rows of a system table on each other node, by its name, or why it did not tell them in time."""
+        """Return each other node's rows of a system table, or its error or timeout, by node name."""
         ...
 
     def sessions_elsewhere(self, identity: str, timeout_s: float) -> int:
-        """How many sessions a role has on the other nodes, of those that answer in time."""
+        """Count a role's sessions on the other nodes that answer in time."""
         ...
 
     def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
-        """What each other node has measured, as `admin/measurements/meter.py` encodes it, of those that answer in
-        time."""
+        """Return the measurements (`admin/measurements/meter.py`) of each other node that answers in time."""
         ...
 
     def configuration(self) -> dict[str, str]:
-        """All settings of the cluster with their values, defaults too."""
+        """Return all cluster settings, including those at their defaults."""
         ...
 
     def changed_configuration(self, known: Mapping[str, str], timeout_s: float) -> dict[str, str] | None:
-        """As `configuration`, once that is no longer `known`; None if that takes longer."""
+        """Wait until the configuration differs from `known` and return it, or return None on timeout."""
         ...
 
-    # What they do. All wait in steps, asking `storage.interruption.check()`, so that their statement can be cancelled.
-    # They raise StoreUnavailableError or OperationalError, besides what they say.
+    # Admin commands call the following actions, which poll `interruption.check()` while waiting so that they can be
+    # canceled. Besides the documented errors, they raise StoreUnavailableError or OperationalError.
 
     def configure(self, name: str, value: str | None) -> None:
         """Set a setting on all nodes; None resets it. Raises ProgrammingError (42704, 22023)."""
         ...
 
     def fail_over(self, to: str | None, timeout_s: float) -> str:
-        """Make another node the primary, in order: no statement fails. to: None for the best one. Who it is now.
+        """Switch the primary to `to` (None: the best candidate) without failing statements; return its name.
 
-        Raises ProgrammingError (42704) for no such node, OperationalError (55000) for one that cannot.
+        Raises ProgrammingError (42704) for an unknown node, and OperationalError (55000) for an ineligible one.
         """
         ...
 
     def drain(self, node: str, timeout_s: float) -> None:
-        """Have a node give up its offices and take no new ones; its clients may stay until they leave."""
+        """Move all leadership off a node and keep it from leading. Its clients may stay connected."""
         ...
 
     def resume(self, node: str) -> None:
-        """Have a drained node take part again."""
+        """Return a drained node to service."""
         ...
 
     def remove(self, node: str, timeout_s: float) -> None:
-        """Have a node belong to the cluster no longer. Raises OperationalError (55006) if it is there, undrained."""
+        """Remove a node from the cluster. Raises OperationalError (55006) if it is alive and not drained."""
         ...
 
     def set_recovery(self, node: str, strategy: str) -> None:
-        """What happens when the node comes back after a failure; see `NodeState.recovery`."""
+        """Set a node's policy for rejoining after a failure; see `NodeState.recovery`."""
         ...
 
     def checksums(self, timeout_s: float) -> Sequence[ReplicaChecksums]:
-        """Those of the replica of each member that is there, by name, all as of the same position."""
+        """Return the checksums of all live replicas at one log position, sorted by node name."""
         ...
 
     def own_checksums(self) -> ReplicaChecksums:
-        """On the primary: its own, whatever replicas do. Raises errors.Error, also when its statement must stop."""
+        """Return the primary's checksums without involving replicas. Raises errors.Error, also if canceled."""
         ...
 
     def restart(self, node: str, timeout_s: float) -> None:
-        """Have a node stop gracefully and run the installed program again. Raises errors.Error.
+        """Restart a node gracefully with the installed program. Raises errors.Error.
 
-        Returns when it reports again; for this node, at once.
+        This waits until the node reports again, except when a node restarts itself.
         """
         ...
 
     def repair(self, node: str, timeout_s: float) -> None:
-        """Have a node throw its replica away and take a copy of the primary's; return when it follows again.
+        """Replace a node's replica with a copy of the primary's, and wait until it replicates again.
 
-        Raises ProgrammingError (42704) for no such node, OperationalError (55000) for the primary itself.
+        Raises ProgrammingError (42704) for an unknown node, and OperationalError (55000) for the primary.
         """
         ...

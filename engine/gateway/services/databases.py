@@ -1,7 +1,7 @@
-"""The databases of a server as the engine sees them: the main one, and those that CREATE DATABASE has made.
+"""This module defines the engine's interface to a server's main database and those from CREATE DATABASE.
 
-A database that is served knows them as `Gateway.databases`; an embedded one has none beside it.
-Leaves to others: their files and their clients (`proxy/databases.py`), the statements (`commands/databases.py`).
+A served database reaches it through `Gateway.databases`; an embedded database has none. `proxy/databases.py` manages
+the files and clients, and `commands/databases.py` implements the statements.
 """
 
 from __future__ import annotations
@@ -12,27 +12,27 @@ from typing import Protocol
 from ...access.roles import Access
 
 MAIN = "duckraft"
-"""What the database is called that a server was started with, and one that is embedded."""
+"""This is the name of a server's initial database, and of an embedded database."""
 
 Permit = Callable[[Access], None]
-"""Is given the roles and owners of a database. Raises errors.Error if whoever asks may not do that to it."""
+"""This check receives a database's roles and owners, and raises errors.Error if the operation is denied."""
 
 
 class Databases(Protocol):
-    """Those of one server. Case makes no difference in their names. Safe for threads."""
+    """`Databases` manages one server's databases. Names are case-insensitive, and it is thread-safe."""
 
     def names(self) -> Sequence[str]:
-        """Of those that were made, in order."""
+        """Return the sorted names of the databases made by CREATE DATABASE."""
         ...
 
     def exists(self, name: str) -> bool:
-        """Whether a name is taken, by one that was made or by the main one."""
+        """Return whether any database, including the main one, has this name."""
         ...
 
     def create(self, name: str, owner: str, template: str | None, permit: Permit | None) -> None:
-        """Make one, which is empty or a copy of the template. permit: asked about that. Raises errors.Error."""
+        """Create an empty database, or a copy of `template` if `permit` allows it. Raises errors.Error."""
         ...
 
     def drop(self, name: str, permit: Permit | None, *, force: bool) -> None:
-        """Remove one with all that it has. force: hang up on its clients. Raises errors.Error."""
+        """Drop a database and all its data. `force` disconnects its clients. Raises errors.Error."""
         ...

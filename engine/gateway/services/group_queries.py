@@ -1,7 +1,6 @@
-"""One question to several groups of nodes at the same time.
+"""This module runs one statement on several replication groups concurrently.
 
-Promises: the answers are there after `timeout_s`, but for those of groups that have given none, which hold nobody up.
-A statement that waits for them can be cancelled.
+Calls return within `timeout_s` even if some groups do not respond, and the wait can be canceled.
 """
 
 from __future__ import annotations
@@ -23,12 +22,12 @@ if TYPE_CHECKING:
     from .groups import Groups
 
 TIMEOUT_S = 1.0
-"""For what only tells of groups. System tables are not to be had meanwhile."""
+"""This is the timeout for status queries. System tables are unavailable during the wait."""
 _STEP_S = 0.05
 
 
 class _Question:
-    """One to a group, asked in a thread of its own. answer: its rows, or why there are none."""
+    """This queries one group in its own thread. `answer` holds the rows or the error."""
 
     def __init__(self, groups: Groups, group: str, sql: str, timeout_s: float) -> None:
         self.answer: Sequence[Row] | Error = OperationalError(
@@ -47,19 +46,19 @@ class _Question:
         self._thread = start_thread(self._run, name=f"asking {group}", daemon=True)
 
     def wait(self, until_s: float) -> None:
-        """For the answer, until this moment of the monotonic clock. Raises QueryCanceledError."""
+        """Wait for the answer until the monotonic time `until_s`. Raises QueryCanceledError."""
         while self._thread.is_alive() and (left_s := until_s - time.monotonic()) > 0:
             interruption.check()
             self._thread.join(min(left_s, _STEP_S))
 
     def give_up(self) -> None:
-        """Nobody waits for the answer any more."""
+        """Abandon the query and close its session."""
         with self._lock:
             self._is_late = True
             session = self._session
         if self._thread.is_alive() and session is not None:
             with suppress(Error):
-                session.close()  # Who waits for a process that does not run would wait on.
+                session.close()  # Otherwise the thread would keep waiting for a stalled process.
 
     def _run(self) -> None:
         try:
@@ -73,14 +72,14 @@ class _Question:
             finally:
                 session.close()
         except Error as error:
-            if not self._is_late:  # Else it tells no more than that the session was closed.
+            if not self._is_late:  # A late error only says that the session was closed.
                 self.answer = error
 
 
 def answers_of(
     groups: Groups, names: Iterable[str], sql: str, timeout_s: float
 ) -> Mapping[str, Sequence[Row] | Error]:
-    """The rows of a statement in each of these groups, or why there are none. Raises QueryCanceledError."""
+    """Run a statement in each named group, and return its rows or error. Raises QueryCanceledError."""
     until_s = time.monotonic() + timeout_s
     questions = {name: _Question(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
     try:
@@ -93,7 +92,7 @@ def answers_of(
 
 
 def answer_of(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence[Row]:
-    """The rows of a statement in one group. Raises errors.Error."""
+    """Run a statement in one group and return its rows. Raises errors.Error."""
     answer = answers_of(groups, [name], sql, timeout_s)[name]
     if isinstance(answer, Error):
         raise answer
@@ -103,6 +102,6 @@ def answer_of(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence
 def ask_groups(
     groups: Groups | None, names: Iterable[str], sql: str, timeout_s: float = TIMEOUT_S
 ) -> Mapping[str, Sequence[Row]]:
-    """The rows of a query in each of these groups that answers in time, by its name."""
+    """Return a query's rows by group name, omitting groups that fail or time out."""
     answers = {} if groups is None else answers_of(groups, names, sql, timeout_s)
     return {name: answer for name, answer in answers.items() if not isinstance(answer, Error)}

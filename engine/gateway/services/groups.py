@@ -1,8 +1,7 @@
-"""Groups of nodes that keep shards of this database: what the engine needs of them.
+"""This module defines the engine's interface to replication groups.
 
-Each group has a duckraft database of its own, kept by a cluster of its own. To the database that is sharded over them,
-a group is one large shard.
-Leaves to others: running the groups (`duckraft.proxy.node`), what is sent there (`cluster/distributed`).
+Each group is a cluster with its own duckraft database. The database that is distributed over the groups treats each as
+one large shard. `duckraft.proxy.node` runs the groups, and `cluster/distributed` decides what to send them.
 """
 
 from __future__ import annotations
@@ -21,8 +20,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class GroupState:
-    """A group. nodes: those that keep it. primary: where its changes are made; None while there is none, or nobody
-    tells. present: the nodes that are there and have joined it. is_formed: whether the cluster has chosen its nodes.
+    """A `GroupState` describes a replication group.
+
+    `nodes` are its members, and `present` those that are alive and have joined. `primary` is None if there is none or
+    it is unknown. `is_formed` is true if the cluster chose its nodes.
     """
 
     name: str
@@ -34,9 +35,9 @@ class GroupState:
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """Rows that a session in a group keeps for those in others. place: where its node listens. name: a secret.
+    """An `Offer` identifies shuffle output that a session in one group buffers for other groups.
 
-    rows, bytes: how much it is; 0 from nodes of earlier versions.
+    `place` is its node's address, and `name` is a secret. `rows` and `bytes` give its size; older nodes report 0.
     """
 
     place: str
@@ -46,35 +47,36 @@ class Offer:
 
 
 class GroupSession(PrimarySession, Protocol):
-    """A session on the database of a group."""
+    """A `GroupSession` is a session on a replication group's database."""
 
     is_legacy: bool
-    """Whether the node runs release 4ef8a8df or an earlier one."""
+    """This is true if the node runs release 4ef8a8df or earlier."""
 
     def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
-        """Run a query, and keep its rows there until the next offer, or the end of the transaction.
+        """Run a query and buffer its rows in the group until the next offer or the end of the transaction.
 
-        is_dealt: as `cluster/distributed/queries/shuffle_source.py` has it. Raises errors.Error.
+        `is_dealt` means that the rows are partitioned (`cluster/distributed/queries/shuffle_source.py`). Raises
+        errors.Error.
         """
         ...
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a statement that reads a part of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        """Run a statement that reads one partition of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
         ...
 
     def begin_load(self, request: Execute) -> None:
-        """Start a statement that reads the rows handed in so far, and all that follow. Raises errors.Error.
+        """Start a statement that reads the rows uploaded so far, and all that follow. Raises errors.Error.
 
-        Handing in None, or any statement, aborts it.
+        `hand_in(None)` or any other statement aborts it.
         """
         ...
 
     def end_load(self) -> int:
-        """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
+        """End the upload and return the number of rows written, or raise the statement's errors.Error."""
         ...
 
     def release(self) -> str:
-        """Allow another connection to `adopt` this session while this one is open; the secret for that."""
+        """Return a secret with which another connection can `adopt` this session while this connection is open."""
         ...
 
     def adopt(self, secret: str) -> None:
@@ -83,46 +85,46 @@ class GroupSession(PrimarySession, Protocol):
 
 
 class Groups(Protocol):
-    """Every method may be called from any thread."""
+    """`Groups` gives access to the replication groups. All methods are thread-safe."""
 
     def names(self) -> Sequence[str]:
-        """Those that there are, in their order."""
+        """Return the group names in their defined order."""
         ...
 
     def states(self) -> Sequence[GroupState]:
-        """How they are, in the same order, as their nodes tell. It takes a moment if some do not."""
+        """Return the states that the groups report, in the order of `names`. Silent nodes cause a short delay."""
         ...
 
     def are_untroubled(self) -> bool:
-        """Whether each had a primary, all its replicas in good health, and no lock waits, a few seconds ago."""
+        """Return whether every group had a primary, healthy replicas and no lock waits a few seconds ago."""
         ...
 
     def release(self, group: str, nodes: Collection[str]) -> None:
-        """Have nodes leave a group, which has others. Raises errors.Error if most of the group is not there."""
+        """Remove some, but not all, nodes from a group. Raises errors.Error if the group has no quorum."""
         ...
 
     def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
-        """A session at the primary of a group, for the same client.
+        """Open a session for a client on a group's primary.
 
-        A group knows no roles: what the client may do there is to be looked at here. `current_user` is nobody there.
-        Raises ProgrammingError (42704) for no such group, OperationalError (57P03) if it cannot be reached in time.
+        Groups have no roles and no `current_user`, so the caller must check privileges. Raises ProgrammingError (42704)
+        for an unknown group, and OperationalError (57P03) if it cannot be reached in time.
         """
         ...
 
     def replicas(self, group: str) -> Sequence[str]:
-        """The nodes at which a group can be read now, as far as was heard: its primary first, if it has one."""
+        """Return the nodes believed able to serve a group's reads, with its primary, if any, first."""
         ...
 
     def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
-        """As `open_session`, at one of `replicas`, for what changes nothing. It waits for nobody.
+        """Open a session for reads on one of `replicas`, like `open_session` but without waiting.
 
-        Its reads include what `SET consistency` says there, or are refused after a moment (57P03).
+        Its reads satisfy that session's `SET consistency`, or fail after a short wait (57P03).
         """
         ...
 
 
 def groups_used(catalog: Catalog) -> set[str]:
-    """The groups that have shards of tables, or may come to have some, by their folded names."""
+    """Return the lowercase names of the groups that store shards, or may after resharding or a rollback."""
     used = [one.groups for one in catalog.grouped.values()]
     used += [(*task.groups, *task.wanted.groups) for task in catalog.resharding.unfinished]
     for level in () if catalog.uncommitted is None else catalog.uncommitted.levels:
@@ -131,7 +133,7 @@ def groups_used(catalog: Catalog) -> set[str]:
 
 
 def tables_in(catalog: Catalog, group: str) -> Sequence[str]:
-    """The tables that have shards in a group, or are on their way there: while there are some, it cannot be dropped."""
+    """Return the tables that are stored in a group or are moving there, and so prevent dropping it."""
     used = [(one.table.name, one.groups) for one in catalog.grouped.values()]
     for task in catalog.resharding.unfinished:
         used += [(name, (*task.groups, *task.wanted.groups)) for _, name in task.names]

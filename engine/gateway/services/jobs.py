@@ -1,4 +1,4 @@
-"""What the layers below `commands` know of the jobs that table options cause."""
+"""This module exposes the status of table background jobs to the layers below `commands`."""
 
 from __future__ import annotations
 
@@ -7,9 +7,10 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class JobStatus:
-    """ran_at, took_s: of its last successful run on this primary. rows: those of a view, or all that a TTL has deleted.
+    """A `JobStatus` describes a scheduled refresh or TTL job.
 
-    error: of its last run.
+    `ran_at` and `took_s` refer to its last successful run on this primary, and `error` to its last run. `rows` is a
+    view's row count, or the total that a TTL has deleted.
     """
 
     ran_at: float | None = None

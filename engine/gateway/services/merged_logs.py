@@ -1,9 +1,10 @@
-"""The WAL of an embedded database and the changes of its catalog, merged into the one log that an archive has.
+"""This module merges an embedded database's WAL and catalog changes into one log for the archive.
 
-Each record and catalog gets a time from one clock, which is its position. Catalogs wait in files named by their times.
-Promises: only what is durable is given out, and all that has an earlier time comes before it, also after a crash. What
-was not released is kept.
-Leaves to others: what becomes of the records (`backup/relay.py`).
+One clock timestamps every record and catalog version, and the timestamp is the position. Catalog versions are stored in
+files named by timestamp.
+
+Only durable records are returned, in timestamp order without gaps, even after a crash. Records are retained until
+released. `backup/relay.py` consumes them.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
 
 class Archived(Protocol):
-    """What the merged logs need of the gateway."""
+    """This protocol is the part of the gateway that `MergedLogs` uses."""
 
     catalogs: Catalogs
     transactions: Transactions
@@ -41,10 +42,10 @@ class Archived(Protocol):
 
 
 class MergedLogs:
-    """Those of a database from `begin` or `resume` until `end`. One thread at a time reads and releases."""
+    """`MergedLogs` is active from `begin` or `resume` until `end`. One thread at a time may read and release."""
 
     sends = True
-    """There is no other node that could."""
+    """This process always ships the log, because there is no other node."""
 
     def __init__(self, gateway: Archived, directory: Path) -> None:
         """Use `begin` or `resume`."""
@@ -58,11 +59,11 @@ class MergedLogs:
         self._log = self._wal.log
         self._released = 0
         self._failure: Error | None = None
-        """Why nobody knows whether the last catalog was saved."""
+        """This error left it unknown whether the last catalog was saved."""
         self._read_to = 0
-        """The last WAL record of the last stretch; 0 unless that was read to its end."""
+        """This is the last WAL sequence number of the latest `stretch`, or 0 until that is fully read."""
         self._lock = threading.Lock()
-        """Held from when a catalog gets its time until it is among those below."""
+        """This lock is held from timestamping a catalog until it is in `_catalogs`."""
         self._catalogs: list[Record] = []
         self._log.date_by(self._clock)
         gateway.catalogs.saving = self._saving
@@ -70,14 +71,14 @@ class MergedLogs:
 
     @classmethod
     def begin(cls, gateway: Archived, directory: Path) -> MergedLogs:
-        """Begin with what an open database does next. The caller holds its write lock."""
+        """Start the log at an open database's next write. The caller holds the write lock."""
         merged = cls(gateway, directory)
         shutil.rmtree(merged._folder, ignore_errors=True)
         return merged
 
     @classmethod
     def resume(cls, gateway: Archived, directory: Path) -> None:
-        """Go on in a database that is being opened, before its shards are, unless it is a copy. Raises errors.Error."""
+        """Resume the log at startup, before the shards open, unless the database is a copy. Raises errors.Error."""
         spool = Spool(directory, gateway.catalogs.in_force.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
@@ -85,44 +86,44 @@ class MergedLogs:
             merged._load_catalogs()
 
     def end(self) -> None:
-        """Keep nothing any more."""
+        """Stop retaining records, and delete the saved catalog versions."""
         self._gateway.catalogs.saving = nullcontext
         self._gateway.merged_logs = None
         self._log.stop_dating()
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def restart(self) -> None:
-        """The database is open: what was not committed before never will be."""
+        """Log a restart, which marks all earlier uncommitted transactions as aborted."""
         with self._lock:
             time_us = self._clock.next_us()
             self._catalogs.append((time_us, time_us, Kind.RESTART, "", ()))
 
     def now_us(self) -> int:
-        """A time behind that of all records so far."""
+        """Return a timestamp later than every existing record."""
         return self._clock.next_us()
 
     def beginning(self) -> int:
-        """The position behind which a timeline begins that is made now."""
+        """Return the position after which a timeline created now begins."""
         return self._clock.next_us()
 
     def pass_by(self, time_us: int) -> None:
-        """All records from now on are of later times."""
+        """Advance the clock so that all future records are later than `time_us`."""
         self._clock.pass_by(time_us)
 
     def waiting_bytes(self, _after: int) -> int:
-        """Nothing waits for another node."""
+        """Return 0, because no records wait for another node."""
         return 0
 
     @contextmanager
     def at_rest(self) -> Iterator[int]:
-        """While no commit is made, the position of what can be seen. The caller holds the write lock."""
+        """Pause commits and yield the position of the visible state. The caller holds the write lock."""
         with ExitStack() as held:
             for _, store in sorted(self._gateway.transactions.stores.items()):
                 held.enter_context(store.mutex)
             yield self._clock.next_us()
 
     def stretch(self, after: int) -> Stretch:
-        """The records behind a position, up to now. Raises errors.Error, also while they are read."""
+        """Return the records after a position, up to now. Raises errors.Error, also during iteration."""
         after = max(after, self._released)
         with self._lock:
             if self._failure is not None:
@@ -133,7 +134,7 @@ class MergedLogs:
         return Stretch(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
     def release(self, position: int) -> None:
-        """All records of the last stretch, which ended at a position, are kept elsewhere."""
+        """Release the latest `stretch`, which ended at `position`, once it is stored elsewhere."""
         self._released = position
         if self._read_to:
             self._log.keep_from(self._read_to + 1)
@@ -145,17 +146,17 @@ class MergedLogs:
                 self._file(time_us).unlink()
 
     def start(self) -> int:
-        """A position behind which are all records of the transactions that have not ended. Raises errors.Error."""
+        """Return a position that precedes all records of open transactions. Raises errors.Error."""
         now_us = self._clock.next_us()
         oldest = self._wal.oldest_open()
         return now_us if oldest is None else min(now_us, max(oldest.term - 1, 0))
 
     def position_of(self, _store: ShardStore) -> int:
-        """Up to where a shard has all commits, and no others. The caller holds its mutex."""
+        """Return the position that matches a shard's committed state exactly. The caller holds its mutex."""
         return self._clock.next_us()
 
     def position_of_catalog(self, _catalog: Catalog) -> int:
-        """The same for the catalog that was saved last. The caller holds the write lock."""
+        """Return the position that matches the last saved catalog. The caller holds the write lock."""
         return self._clock.next_us()
 
     def _records(self, after: int, last: int) -> Iterator[Record]:
@@ -177,7 +178,10 @@ class MergedLogs:
 
     @contextmanager
     def _saving(self, catalog: Catalog) -> Iterator[None]:
-        """Its copy is durable first: one that a crash has kept from the catalog file is known by being the last."""
+        """Write a durable copy of a catalog before the catalog file is saved.
+
+        After a crash in between, the orphaned copy is the newest one, which lets startup detect it.
+        """
         data = encode(catalog)
         with self._lock:
             time_us = self._clock.next_us()
@@ -186,7 +190,7 @@ class MergedLogs:
                 yield
             except BaseException as error:
                 if isinstance(error, Error) and not error.outcome_known:
-                    self._failure = error  # None is saved any more; the next opening finds out.
+                    self._failure = error  # No more catalogs are saved, and the next startup resolves this.
                     raise
                 with suppress(OSError):
                     self._file(time_us).unlink()

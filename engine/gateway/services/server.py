@@ -1,7 +1,7 @@
-"""The server as the engine sees it: what it tells of itself, and what it can be told.
+"""This module defines the interface through which the engine inspects and controls its server.
 
-A database that is served knows its server as `Gateway.server`; an embedded one has none.
-Leaves to others: the server itself (`proxy`), the commands that speak to it (`admin`).
+A served database reaches it through `Gateway.server`; an embedded database has none. `proxy` implements the server, and
+`admin` has the commands that use it.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Listener:
-    """Where clients connect, and what those that came there have done since the server began.
+    """A `Listener` describes a listening endpoint and its traffic.
 
-    protocol: such as `postgres` or `http`. address: `host:port` or `unix:path`. tls: `off`, `offered` or `required`.
-    connections: open now. accepted, refused: connections so far, and those that were turned away (too many clients,
-    a failed log-in). statements, errors: so far. received_bytes, sent_bytes: so far.
+    `protocol` is, for example, `postgres` or `http`. `address` is `host:port` or `unix:path`, and `tls` is `off`,
+    `offered` or `required`. `connections` counts open connections; the other counters are totals since startup.
+    `refused` covers connection limits and failed logins.
     """
 
     protocol: str
@@ -35,7 +35,7 @@ class Listener:
 
 @dataclass(frozen=True, slots=True)
 class Pool:
-    """The threads that run statements. busy: of the threads. waiting: clients whose statement waits for a thread."""
+    """A `Pool` describes statement threads. `busy` counts threads, and `waiting` counts queued clients."""
 
     name: str
     threads: int
@@ -45,28 +45,28 @@ class Pool:
 
 
 class ServerControl(Protocol):
-    """A server. Every method may be called from any thread, and returns at once."""
+    """`ServerControl` controls a server. All methods are thread-safe and return immediately."""
 
     @property
     def state(self) -> str:
-        """`running`, `paused` or `stopping`."""
+        """Return `running`, `paused` or `stopping`."""
         ...
 
     @property
     def started_at(self) -> float:
-        """In seconds since 1970."""
+        """Return the server's start time in Unix seconds."""
         ...
 
     def listeners(self) -> Sequence[Listener]:
-        """Where clients connect."""
+        """Return the listening endpoints."""
         ...
 
     def pools(self) -> Sequence[Pool]:
-        """The threads that run statements."""
+        """Return the thread pools that run statements."""
         ...
 
     def pause(self) -> None:
-        """Let what runs come to its end, and statements that come from now on wait for `resume`."""
+        """Let running statements finish, and make new ones wait for `resume`."""
         ...
 
     def resume(self) -> None:
@@ -74,13 +74,13 @@ class ServerControl(Protocol):
         ...
 
     def reload(self) -> None:
-        """Read the files of its options again, such as certificates. Raises errors.Error; the old ones stay then."""
+        """Reload configured files such as certificates. Raises errors.Error, keeping the old contents."""
         ...
 
     def shutdown(self, *, wait_for_clients: bool) -> None:
-        """Stop: take no new clients, let what runs come to its end. wait_for_clients: until all have left."""
+        """Stop accepting clients and shut down once statements finish or, optionally, all clients have left."""
         ...
 
     def disconnect(self, session: str) -> bool:
-        """Hang up on the client of a session. False if none of its clients has it."""
+        """Disconnect a session's client. Return False if no client of this server has that session."""
         ...

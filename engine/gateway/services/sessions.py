@@ -1,7 +1,6 @@
-"""The sessions of a database as they see each other: what each is doing, and how one is stopped.
+"""This module is the registry through which sessions observe and cancel each other.
 
-Leaves to others: what a session does when it is told to stop (`session.py`), showing all this
-(`admin/system_tables/activity.py`).
+`session.py` implements cancellation, and `admin/system_tables/activity.py` displays the activity.
 """
 
 from __future__ import annotations
@@ -21,13 +20,15 @@ from ...transactions.transaction import State, Transaction
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """Who a session works for. Without arguments: the program that embeds the database, which may do everything.
+    """A `Client` identifies a session's user. The default is the embedding program, which has all privileges.
 
-    user: the role that has logged in; empty where there are no users. protocol: `embedded`, or that of a listener.
-    address: where it comes from, such as `127.0.0.1:50412`; empty for this process. application: what it says it is.
-    node: the node of the cluster that it is connected to, if that is another one and sends on what changes something.
-    identity: that of the role when it logged in; a later one of the same name is somebody else. is_reader:
-    that node sends nothing but reads, for which it has chosen this one.
+    - `user` is the login role, or empty if the database has no users.
+    - `protocol` is `embedded` or a listener's protocol.
+    - `address` is the peer, such as `127.0.0.1:50412`, or empty for this process.
+    - `application` is the name that the client reports.
+    - `node` is the node that forwards the client's writes, if the client is connected to another node.
+    - `identity` distinguishes the login role from a later role of the same name.
+    - `is_reader` means that the forwarding node chose this node for reads only.
     """
 
     user: str = ""
@@ -38,7 +39,7 @@ class Client:
     identity: str = field(default="", compare=False)
     is_reader: bool = False
     role: str = ""
-    """SET ROLE has chosen it. `AccessControl` checks at each use that the user may have it."""
+    """This is the role chosen by SET ROLE. `AccessControl` checks at each use that the user may have it."""
 
     @property
     def current_user(self) -> str:
@@ -47,51 +48,51 @@ class Client:
 
 
 class Member(Protocol):
-    """A session, for any thread at any time."""
+    """A `Member` is the view of a session that any thread may use at any time."""
 
     @property
     def client(self) -> Client:
-        """Who it works for."""
+        """Return the session's client."""
         ...
 
     @property
     def name(self) -> str:
-        """Unique among the sessions of the database."""
+        """Return the session's name, which is unique in the database."""
         ...
 
     @property
     def dialect(self) -> Dialect:
-        """Whose SQL its statements are written in."""
+        """Return the session's SQL dialect."""
         ...
 
     @property
     def statement(self) -> str:
-        """The text of the statement that runs, or ran last."""
+        """Return the text of the current or last statement."""
         ...
 
     @property
     def since(self) -> float:
-        """When that statement began, in seconds since 1970."""
+        """Return when the current or last statement began, in Unix seconds."""
         ...
 
     @property
     def opened_at(self) -> float:
-        """When the session was opened, in seconds since 1970."""
+        """Return when the session was opened, in Unix seconds."""
         ...
 
     @property
     def is_running(self) -> bool:
-        """Whether it still runs, or its rows are still being read."""
+        """Return whether a statement is running or its rows are still being read."""
         ...
 
     @property
     def transaction(self) -> Transaction | None:
-        """The transaction that is open, of BEGIN or of the statement alone."""
+        """Return the open transaction, explicit or implicit, if any."""
         ...
 
     @property
     def running(self) -> Running | None:
-        """The statement that a call of the session works on now."""
+        """Return the statement that a call into the session is executing now, if any."""
         ...
 
     def abort_for_restart(self) -> None:
@@ -99,49 +100,49 @@ class Member(Protocol):
         ...
 
     def steps(self) -> Sequence[Step]:
-        """How far the statement is, that runs or ran last, on the shards that it needs."""
+        """Return the per-shard progress of the current or last statement."""
         ...
 
     def cancel(self) -> None:
-        """Stop the statement that runs, if one does."""
+        """Cancel the running statement, if any."""
         ...
 
     def give_up(self, error: QueryCanceledError) -> None:
-        """Stop the statement that runs, and undo the open transaction, both with this error."""
+        """Cancel the running statement and abort the open transaction, both with `error`."""
         ...
 
     def close(self) -> None:
-        """End the session: what it runs is cancelled, its transaction rolled back, its locks are given up."""
+        """Close the session: cancel its statement, roll back its transaction and release its locks."""
         ...
 
     def end_transaction(self, error: QueryCanceledError) -> None:
-        """Undo the open transaction as soon as may be; its session then gets this error until it rolls back."""
+        """Abort the open transaction as soon as possible. The session gets `error` until it rolls back."""
         ...
 
     def lose_locks(self) -> None:
-        """The node is the primary no more, which alone keeps the locks of sessions: this one is told so."""
+        """Notify the session that its session locks are lost, because this node is no longer the primary."""
         ...
 
 
 class Sessions:
-    """Those that are open. Safe for threads."""
+    """`Sessions` is the thread-safe registry of open sessions."""
 
     def __init__(self) -> None:
         self._members: dict[str, Member] = {}
         self._lock = threading.Lock()
 
     def join(self, member: Member) -> None:
-        """A session was opened."""
+        """Register a new session."""
         with self._lock:
             self._members[member.name] = member
 
     def leave(self, member: Member) -> None:
-        """It was closed."""
+        """Unregister a closed session."""
         with self._lock:
             self._members.pop(member.name, None)
 
     def members(self) -> list[Member]:
-        """All of them, in the order in which they were opened."""
+        """Return all open sessions, oldest first."""
         with self._lock:
             return list(self._members.values())
 
@@ -150,7 +151,7 @@ class Sessions:
         return [running for member in self.members() if (running := member.running) is not None]
 
     def find(self, identifier: str) -> Member | None:
-        """The session of this name, or the one whose transaction has this id."""
+        """Return the session with this name or transaction id, or None."""
         with self._lock:
             known = self._members.get(identifier)
         if known is not None:
@@ -158,13 +159,13 @@ class Sessions:
         return next((one for one in self.members() if _is_in(one, identifier)), None)
 
     def statement_of(self, identifier: str) -> str:
-        """The statement of that session; empty if there is none."""
+        """Return the statement of the session that `find` finds, or an empty string."""
         member = self.find(identifier)
         return "" if member is None else member.statement
 
 
 def session_state(member: Member, *, waits: bool) -> str:
-    """What a session is doing. waits: for a lock."""
+    """Return a session's activity state. `waits` means that it is waiting for a lock."""
     if waits:
         return "waiting"
     if (running := member.running) is not None and running.is_queued:

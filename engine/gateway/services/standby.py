@@ -1,4 +1,4 @@
-"""What the rooms below `backup` may ask of a standby."""
+"""This module defines the standby interface for the layers below `backup`."""
 
 from __future__ import annotations
 
@@ -12,9 +12,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class StandbyStatus:
-    """source: the location of the archive. as_of_us: it has all that the source had committed by then.
+    """A `StandbyStatus` describes a standby's progress.
 
-    trouble: what keeps it from following, or from following the right timeline.
+    `source` is the archive's location. The standby has every commit of the source up to `as_of_us`. `trouble` is the
+    error that stops it from following the source, or the right timeline.
     """
 
     source: str
@@ -26,13 +27,16 @@ class StandbyStatus:
 
 
 class StandbyControl(Protocol):
-    """That of a database which was a standby when it was opened."""
+    """`StandbyControl` controls a database that was opened as a standby."""
 
     def status(self) -> StandbyStatus | None:
-        """None once it is promoted. It asks no store."""
+        """Return the status without contacting the store, or None after promotion."""
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
-        """Take changes from now on; how far it had come. waits: for all that the archive has. Raises errors.Error."""
+        """Start accepting writes, and return the final status.
+
+        With `waits`, the whole archive is replayed first. Raises errors.Error.
+        """
 
     def close(self) -> None:
-        """Follow no longer, until the database is opened again."""
+        """Stop following the source until the database is reopened."""

@@ -1,4 +1,4 @@
-"""What the layers below `cdc` may ask of it."""
+"""This module defines the subscription interface for the layers below `cdc`."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class SubscriptionStatus:
-    """A row of `duckraft.subscriptions`. Only the primary knows the state of an active one, and the figures."""
+    """This is a row of `duckraft.subscriptions`. Only the primary knows an active one's state and statistics."""
 
     name: str
     state: str | None
@@ -35,7 +35,7 @@ class SubscriptionStatus:
 
 @dataclass(frozen=True, slots=True)
 class VerifiedTable:
-    """It is a row of VERIFY SUBSCRIPTION. result: `equal`, `different`, `stale` or `not comparable`."""
+    """This is a row of VERIFY SUBSCRIPTION. `result` is `equal`, `different`, `stale` or `not comparable`."""
 
     table_schema: str
     table_name: str
@@ -47,7 +47,7 @@ class VerifiedTable:
 
 @dataclass(frozen=True, slots=True)
 class NewSubscription:
-    """What CREATE SUBSCRIPTION asks for. slot_name: empty for a unique one."""
+    """These are the options of CREATE SUBSCRIPTION. An empty `slot_name` requests a unique name."""
 
     name: str
     conninfo: str = field(repr=False)
@@ -61,13 +61,16 @@ class NewSubscription:
 
 
 class SubscriptionControl(Protocol):
-    """Those of one database. Changes run on the primary, and raise errors.Error. user: owns the new tables."""
+    """`SubscriptionControl` manages one database's subscriptions.
+
+    Modifications run on the primary and raise errors.Error. `user` becomes the owner of new tables.
+    """
 
     def create(self, new: NewSubscription, user: str) -> Sequence[Notice]:
-        """CREATE SUBSCRIPTION. It returns before the tables are copied."""
+        """Run CREATE SUBSCRIPTION, and return before the tables are copied."""
 
     def refresh(self, name: str, user: str, *, copy_data: bool, resync: bool = False) -> Sequence[Notice]:
-        """ALTER SUBSCRIPTION … REFRESH PUBLICATION."""
+        """Run ALTER SUBSCRIPTION … REFRESH PUBLICATION."""
 
     def verify(self, name: str) -> Sequence[VerifiedTable]:
         """Compare each table with the publisher's."""
@@ -76,10 +79,10 @@ class SubscriptionControl(Protocol):
         """Set `on_schema_change`."""
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
-        """ENABLE, which also resumes after an error, or DISABLE, after which nothing more is applied."""
+        """Enable a subscription, which also resumes after an error, or disable it so that nothing more is applied."""
 
     def set_connection(self, name: str, conninfo: str) -> None:
-        """Reach the same source by other parameters."""
+        """Change the connection parameters, which must lead to the same source."""
 
     def release_slot(self, name: str) -> None:
         """Forget the slot without dropping it, so that DROP needs no source."""
@@ -88,10 +91,10 @@ class SubscriptionControl(Protocol):
         """Drop the subscription and its slot. Its tables stay, as ordinary ones."""
 
     def statuses(self) -> Sequence[SubscriptionStatus]:
-        """By name. It waits for nothing."""
+        """Return the status of each subscription, sorted by name, without blocking."""
 
     def wake(self) -> None:
-        """Have a worker for each subscription, if this is the primary."""
+        """Ensure that each subscription has a worker, if this node is the primary."""
 
     def close(self) -> None:
-        """End the workers, until the database is opened again."""
+        """Stop the workers until the database is reopened."""

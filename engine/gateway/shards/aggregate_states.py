@@ -1,7 +1,7 @@
-"""Columns that hold states of aggregates, as `sum(x) EXPORT_STATE` gives them.
+"""This module supports columns that hold aggregate states, such as `sum(x) EXPORT_STATE`.
 
-DuckDB has no names for their types. So the catalog has the type of the values that a state consists of, to and from
-which DuckDB casts it, and a state's own type is written as an expression that has it.
+DuckDB cannot name these types. The catalog therefore stores a state's underlying value type, which DuckDB casts to and
+from, and SQL refers to the state type through an expression of that type.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from ...types import Column, Parameters, quote_identifier
 
 
 def has_states(columns: Sequence[Column]) -> bool:
-    """Whether any of these columns has some, at whatever depth."""
+    """Return whether any column contains aggregate states, at any nesting depth."""
     return any(map(_is_state, columns))
 
 
 def check_has_no_states(connection: duck.Connection, table: Table, stored: str) -> None:
-    """Raise NotSupportedError unless DuckDB's text of a table can create it again. stored: its name in DuckDB."""
+    """Raise NotSupportedError if DuckDB's DDL cannot recreate a table. `stored` is its name in DuckDB."""
     if has_states(_described(connection, stored)):
         raise NotSupportedError(
             f'"{table.name}" contains aggregate states, whose types DuckDB cannot write',
@@ -37,7 +37,7 @@ def _described(connection: duck.Connection, table: str) -> list[Column]:
 
 
 def _is_state(column: Column) -> bool:
-    """A value of an enum, or a field of a struct, may be called so too."""
+    """Return whether a column's type has a state, ignoring enum values and struct fields of that name."""
     if STATE not in column.type:
         return False
     lexemes = significant(f"{column.type})")
@@ -47,7 +47,7 @@ def _is_state(column: Column) -> bool:
 def as_values(
     connection: duck.Connection, table: str, columns: Sequence[Column], parameters: Parameters = None
 ) -> tuple[Column, ...]:
-    """The columns of a table, with the types of the values in place of states. Raises errors.Error."""
+    """Return a table's columns with state types replaced by their value types. Raises errors.Error."""
     types = [
         one[1] for one in duck.execute(connection, f"SELECT * FROM {table} LIMIT 0", parameters).description
     ]
@@ -59,7 +59,7 @@ def as_values(
 
 
 def cast_list(columns: Sequence[Column]) -> str:
-    """A select list that casts each column to its type, as `as_values` has given it."""
+    """Return a select list that casts each column to its type from `as_values`."""
     names = [quote_identifier(column.name) for column in columns]
     return ", ".join(
         f"CAST({name} AS {one.type}) AS {name}" for name, one in zip(names, columns, strict=True)
@@ -67,9 +67,10 @@ def cast_list(columns: Sequence[Column]) -> str:
 
 
 def pattern_of(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
-    """A query that reads nothing, and has no rows but the very columns of another. Raises errors.Error."""
+    """Return an empty query with exactly the columns of `query` that reads no table. Raises errors.Error."""
     ((was_enabled,),) = duck.rows(connection, "SELECT system.main.current_setting('enable_optimizer')")
-    duck.execute(connection, "SET SESSION enable_optimizer = true")  # It is what removes the other query.
+    # The optimizer is what eliminates the inner query.
+    duck.execute(connection, "SET SESSION enable_optimizer = true")
     try:
         return str(duck.rows(connection, f"EXPLAIN (SQL) FROM ({query}\n) WHERE false", parameters)[0][1])
     finally:
@@ -79,7 +80,7 @@ def pattern_of(connection: duck.Connection, query: str, parameters: Parameters =
 def typed_nulls(
     connection: duck.Connection, query: str, columns: Sequence[Column], parameters: Parameters = None
 ) -> dict[str, str]:
-    """By name, for each of a query's columns that has states: an expression of its type. Raises errors.Error."""
+    """Map the name of each state column of a query to a NULL expression of its type. Raises errors.Error."""
     found = {}
     for column in filter(_is_state, columns):
         one = f"SELECT {quote_identifier(column.name)} AS the_state FROM ({query}\n)"
@@ -89,14 +90,15 @@ def typed_nulls(
 
 
 def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
-    """`typed_nulls` of a table."""
+    """Return `typed_nulls` for a table."""
     return typed_nulls(connection, f"FROM {table}", _described(connection, table))
 
 
 def creating(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:
-    """Statements in the place of DuckDB's own text of a table, which it cannot run. nulls: its `typed_nulls`."""
+    """Return runnable statements that replace DuckDB's DDL for a table with states, given its `typed_nulls`."""
     for before, one in reversed(list(pairwise(significant(create_sql)))):
-        if one.text == STATE and before.text not in ("(", ",", "."):  # There it is a name.
+        # After these symbols it is an identifier.
+        if one.text == STATE and before.text not in ("(", ",", "."):
             create_sql = f"{create_sql[: one.start]}INTEGER{create_sql[one.end :]}"
     return [
         create_sql,

@@ -1,6 +1,6 @@
-"""The attached binding: fragments inlined over shard files that are attached to the gateway's own DuckDB.
+"""This module inlines fragments as SQL over the shard files attached to the gateway's DuckDB instance.
 
-Promises: the SQL it makes gives the rows of the fragment on all its shards, each once, whatever their order.
+The SQL returns each of a fragment's rows from all its shards exactly once, in no particular order.
 """
 
 from __future__ import annotations
@@ -17,41 +17,43 @@ if TYPE_CHECKING:
     from ...planner.plan import Fragment, Move, Plan
 
 MOST_BRANCHES = 16
-"""A fragment of more shards is not written once for each of them, if the gateway's views can stand for most of them.
+"""Above this many shards, a fragment that reads most shards uses the gateway's views, not one branch per shard.
 
-Measured with 256 shards, two million rows: a join takes a quarter of the time, the top ten a fifth. DuckDB parses,
-plans and starts every branch by itself, and a view is not even parsed.
+With 256 shards and two million rows, a join then takes a quarter of the time, and a top-ten query a fifth. DuckDB
+parses, plans and starts each branch separately, whereas a view is not even parsed.
 
-The view's own branches remain, some 0.2 ms each at every run. DuckDB has no one scan for them: `read_duckdb` refuses
-files that are attached, and a prepared statement that reads a table is bound and optimised anew each time."""
+The view's own branches still cost about 0.2 ms each per run. DuckDB has no single scan for them: `read_duckdb` rejects
+attached files, and a prepared statement that reads a table is bound and optimized again on every run.
+"""
 
 
 ROWS_PREFIX = "duckraft_rows "
-"""How the names of the views begin that no user sees."""
+"""This prefix marks the internal views that are hidden from users."""
 
 PLACEMENTS_SQL = f"""
     SELECT view_name,
         unnest(regexp_extract_all(regexp_replace(sql, '"[^"]*"', '', 'g'), ' FROM ({PREFIX}[a-z0-9]+)[.]', 1)) AS home
     FROM system.main.duckdb_views() WHERE database_name = 'memory' AND starts_with(view_name, '{ROWS_PREFIX}')
 """
-"""A query for each view with the rows of a table and each attached shard that it reads.
+"""This query lists each table's row view with each attached shard that it reads.
 
-Its own text tells, so that the answer changes together with the view. Without what is quoted, no name of the user's can
-be taken for that of a shard."""
+It inspects the view's SQL, so the result changes together with the view. Quoted names are removed first, so that a
+user's name cannot be mistaken for a shard's.
+"""
 
 
 def attached_sql(plan: Plan) -> str:
-    """The whole plan as one query over attached shards."""
+    """Return the whole plan as one query over attached shards."""
     if "attached" not in plan.bound:
         plan.bound["attached"] = plan.merge_sql(lambda fragment: f"({union_of(fragment)})")
     return plan.bound["attached"]
 
 
 def union_of(fragment: Fragment) -> str:
-    """The rows of the fragment on all its shards: its text once per shard or, if they are many, once over the views.
+    """Return a fragment's SQL for all its shards: one branch per shard or, for many shards, one over the views.
 
-    Co-located tables as a whole are as good as one large shard: rows that belong together are in both. Shards that a
-    view has besides those of the fragment have no row that its conditions let through.
+    Whole co-located tables behave like one large shard, because matching rows are together in both. Any extra shards in
+    a view have no rows that pass the fragment's conditions.
     """
     if _reads_most_of_many(fragment):
         return fragment.sql(lambda table: shard_table(table, 0) if table.is_reference else view_name(table))
@@ -60,9 +62,10 @@ def union_of(fragment: Fragment) -> str:
 
 
 def attached_text(fragment: Fragment, shard: int, stored: Callable[[Move, int], str] | None = None) -> str:
-    """Return the fragment's text for one of its shards, where all are attached.
+    """Return a fragment's SQL for one shard, on a connection that has all shards attached.
 
-    stored: gives the relation that a move has brought to a shard. Without it, the text computes these rows itself.
+    `stored` returns the relation that an exchange has delivered to a shard. Without it, the SQL computes those rows
+    inline.
     """
     if not fragment.row_type:
         return fragment.sql(lambda table: shard_table(table, shard))
@@ -89,11 +92,11 @@ def _reads_most_of_many(fragment: Fragment) -> bool:
 
 
 def view_sql(table: Table, query: str = "") -> tuple[str, str]:
-    """The statements that make the gateway's two views of a table.
+    """Return the statements that create the gateway's two views of a table.
 
-    The first has the rows of all its shards, the second bears the user's own name for the table and reads the first
-    by its bare name: on a connection that has a temporary view of that name, the table is what that view says.
-    query: that of the first view, for a table without local shards.
+    The first view unions all shards, or runs `query` for a table without local shards. The second has the user's table
+    name and reads the first by its unqualified name, so a temporary view of that name can replace the table's rows on
+    one connection.
     """
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     rows = quote_identifier(rows_name(table))
@@ -105,22 +108,22 @@ def view_sql(table: Table, query: str = "") -> tuple[str, str]:
 
 
 def projection_sql(table: Table, columns: str) -> str:
-    """A query for a select list over all shards of a table."""
+    """Return a query that selects `columns` from all shards of a table."""
     shards = range(table.strategy.shard_count)
     return " UNION ALL ".join(f"SELECT {columns} FROM {shard_table(table, shard)}" for shard in shards)
 
 
 def rows_name(table: Table) -> str:
-    """The name of the view with the rows of a table, which no other table's has in any schema."""
+    """Return the name of a table's row view, which is unique across schemas."""
     return f"{ROWS_PREFIX}{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
 
 
 def rows_name_sql(schema: str, name: str) -> str:
-    """As `rows_name`, in SQL. schema, name: expressions for those of the table."""
+    """Return SQL that computes `rows_name` from the SQL expressions `schema` and `name`."""
     quoted = [f"""'"' || replace({part}, '"', '""') || '"'""" for part in (schema, name)]
     return f"'{ROWS_PREFIX}' || {quoted[0]} || '.' || {quoted[1]}"
 
 
 def view_name(table: Table) -> str:
-    """The full name of the gateway's view of a table."""
+    """Return the qualified name of the gateway's view of a table."""
     return f"memory.{quote_identifier(table.schema)}.{quote_identifier(table.name)}"

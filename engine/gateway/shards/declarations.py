@@ -1,7 +1,7 @@
-"""The definition of a table as it was declared: what its shards have, with the local keys from the catalog.
+"""This module reconstructs a table's declared definition from its shards and the catalog's local keys.
 
-The results are those that DuckDB gives for a legacy table with the same definition. So users, and nodes of earlier
-releases, cannot tell the two apart. Global and foreign keys are out of scope (`shown_keys.py`).
+The results match what DuckDB reports for a legacy table with the same definition, so users and nodes of earlier
+releases cannot tell the two apart. `shown_keys.py` handles global and foreign keys.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""What a table is on its shards, as their DuckDB tells it: the catalog has columns and placement, DuckDB the rest.
+"""This module reads table definitions from DuckDB, which stores what the catalog's columns and placement omit.
 
-Every shard of a table has the same definition, so the first is asked; for a distributed table, its empty stand-in.
-Promises: names are found whatever their case, as DuckDB finds them.
-Leaves to others: what users see of it (`user_catalog.py`), changing it (`commands/ddl/`).
+All shards of a table have the same definition, so the first shard is queried, or the empty stub of a distributed table.
+Names match case-insensitively, as in DuckDB. `user_catalog.py` presents definitions to users, and `commands/ddl/`
+changes them.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ OF_TABLE = f"{_IN_SCHEMA} AND system.main.lower(table_name) = system.main.lower(
 
 @dataclass(frozen=True, slots=True)
 class Constraint:
-    """A constraint of a table, or a unique index. kind, text, listed: as DuckDB has them, the last for its name."""
+    """This is a table constraint or unique index. `kind`, `text` and the name `listed` are as DuckDB reports them."""
 
     name: str
     kind: str
@@ -37,7 +37,7 @@ class Constraint:
 
 @dataclass(frozen=True, slots=True)
 class Index:
-    """An index of a table. sql: the text that makes it."""
+    """This is an index of a table, with the `sql` that creates it."""
 
     name: str
     sql: str
@@ -51,7 +51,7 @@ def _place(table: Table, number: int = 0) -> list[str]:
 
 
 def text_of(connection: duck.Connection, table: Table) -> str | None:
-    """The CREATE TABLE that would make it, as DuckDB writes it; None if no shard has it."""
+    """Return a table's CREATE TABLE as DuckDB writes it, or None if the table is missing."""
     # DuckDB evaluates the condition for one table at a time, and lower() takes most of that time.
     for condition in ("database_name = $1 AND table_name = $3 AND schema_name = $2", OF_TABLE):
         query = f"SELECT sql FROM system.main.duckdb_tables() WHERE {condition}"
@@ -70,7 +70,7 @@ def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple
 
 
 def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
-    """(name, CREATE TABLE) of each table on each shard."""
+    """Return (name, CREATE TABLE) for each table on each shard."""
     return duck.rows(
         connection,
         "SELECT table_name, sql FROM system.main.duckdb_tables()"
@@ -79,13 +79,13 @@ def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
 
 
 def is_on(connection: duck.Connection, table: Table, number: int) -> bool:
-    """Whether shard `number` of the database has a table of this name."""
+    """Return whether database shard `number` has a table of this name."""
     place = [shard.alias(number), table.schema, table.name]
     return bool(duck.rows(connection, f"SELECT 1 FROM system.main.duckdb_tables() WHERE {OF_TABLE}", place))
 
 
 def estimated_rows(connection: duck.Connection) -> dict[tuple[int, str, str], int]:
-    """About how many rows each table has on each shard of the database: by (shard, schema, name), in lower case."""
+    """Return estimated row counts by (database shard, lowercase schema, lowercase table name)."""
     found = duck.rows(
         connection,
         "SELECT database_name, system.main.lower(schema_name), system.main.lower(table_name), estimated_size"
@@ -96,7 +96,7 @@ def estimated_rows(connection: duck.Connection) -> dict[tuple[int, str, str], in
 
 
 def row_counts(connection: duck.Connection, table: Table) -> list[int]:
-    """The rows of each shard of a table, in one query; DuckDB answers it from its metadata."""
+    """Return a table's row count per shard, in one query that DuckDB answers from metadata."""
     parts = [
         f"SELECT {number}, count(*) FROM {shard_table(table, number)}"
         for number in range(table.strategy.shard_count)
@@ -106,7 +106,7 @@ def row_counts(connection: duck.Connection, table: Table) -> list[int]:
 
 
 def comments_of(connection: duck.Connection, table: Table) -> dict[str, str]:
-    """The comments on its columns and, under the empty name, on itself."""
+    """Return a table's comments by column name. The empty name has the comment on the table itself."""
     found = duck.rows(
         connection,
         "SELECT '', comment FROM system.main.duckdb_tables()"
@@ -119,7 +119,7 @@ def comments_of(connection: duck.Connection, table: Table) -> dict[str, str]:
 
 
 def defaults_of(connection: duck.Connection, table: Table) -> list[str]:
-    """The defaults of its columns, as texts."""
+    """Return the default expressions of a table's columns."""
     found = duck.rows(
         connection,
         "SELECT column_default FROM system.main.duckdb_columns()"
@@ -130,7 +130,7 @@ def defaults_of(connection: duck.Connection, table: Table) -> list[str]:
 
 
 def generated_of(connection: duck.Connection, table: Table) -> list[str]:
-    """The expressions of its generated columns, which are computed whenever they are read."""
+    """Return the expressions of a table's generated columns, which are evaluated on every read."""
     found = duck.rows(
         connection,
         f"SELECT generation_expression FROM system.main.duckdb_columns() WHERE is_generated AND {OF_TABLE}",
@@ -140,7 +140,7 @@ def generated_of(connection: duck.Connection, table: Table) -> list[str]:
 
 
 def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint]:
-    """Those of a table that DuckDB keeps, but for NOT NULL, in their order."""
+    """Return the constraints that DuckDB enforces on a table, except NOT NULL, in order."""
     rows = duck.rows(
         connection,
         "SELECT constraint_type, constraint_text, constraint_column_names, constraint_name"
@@ -156,7 +156,7 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
 
 
 def constraint_called(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
-    """That of a table which has this name, or else the one that DuckDB lists under it."""
+    """Find a constraint by its name or, failing that, by the name that DuckDB lists for it."""
     constraints = constraints_of(connection, table)
     by_name = {one.listed.lower(): one for one in reversed(constraints)}
     by_name |= {one.name.lower(): one for one in reversed(constraints)}
@@ -164,7 +164,7 @@ def constraint_called(connection: duck.Connection, table: Table, name: str) -> C
 
 
 def default_name(table: str, kind: str, columns: Sequence[str]) -> str:
-    """The name that PostgreSQL gives a constraint without one."""
+    """Return the name that PostgreSQL gives an unnamed constraint."""
     match kind:
         case "PRIMARY KEY":
             return f"{table}_pkey"
@@ -179,14 +179,14 @@ def default_name(table: str, kind: str, columns: Sequence[str]) -> str:
 def keys_of(
     connection: duck.Connection, table: Table, kinds: Collection[str] = ("PRIMARY KEY", "UNIQUE")
 ) -> list[tuple[str, ...]]:
-    """The columns of each of its keys of these kinds that DuckDB enforces."""
+    """Return the columns of each key of the given kinds that DuckDB enforces on a table."""
     if table.has_bare_shards:
         return []
     return [one.columns for one in constraints_of(connection, table) if one.kind in kinds]
 
 
 def indexes_of(connection: duck.Connection, table: Table, number: int = 0) -> list[Index]:
-    """The indexes that one shard of it has."""
+    """Return a table's indexes on one of its shards."""
     if table.has_bare_shards:
         return []
     place = _place(table, number)
@@ -206,7 +206,7 @@ def unique_indexes(connection: duck.Connection, table: Table) -> list[UniqueKey]
 
 
 def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
-    """(schema, table, text) of each index with that of its table."""
+    """Return (schema, table, SQL) for each index, with the DDL of the index and its table concatenated."""
     return duck.rows(
         connection,
         "SELECT DISTINCT i.schema_name, i.table_name, i.sql || t.sql FROM system.main.duckdb_indexes() i"
@@ -216,7 +216,7 @@ def texts_of_indexed(connection: duck.Connection) -> list[tuple[str, str, str]]:
 
 
 def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
-    """The columns of a table that are unique together, by constraints or by indexes."""
+    """Return the column sets that DuckDB keeps unique through constraints or indexes."""
     if table.has_bare_shards:
         return []
     indexes = [indexed_columns(index.sql) for index in indexes_of(connection, table) if index.is_unique]
@@ -224,9 +224,9 @@ def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ..
 
 
 def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> dict[int, str]:
-    """The shards of the database that have an index of this (schema, name), each with its full name there.
+    """Map each database shard that has the index (schema, name) to its qualified name there.
 
-    Only the placements of its table count.
+    Only the placements of the index's table are considered.
     """
     if all(table.has_bare_shards for table in catalog.tables.values()):
         return {}
@@ -246,7 +246,7 @@ def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[st
 
 
 def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> list[Table]:
-    """The table that has an index of this (schema, name), if one has."""
+    """Return the table that owns the index (schema, name), as a possibly empty list."""
     if (owner := catalog.table_with_index(*name)) is not None:
         return [owner]
     found = duck.rows(
@@ -260,7 +260,7 @@ def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[s
 
 
 def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> list[tuple[int, str]]:
-    """(shard of the database, name) of the tables in a schema whose names begin so."""
+    """Return (database shard, name) for the tables in a schema whose names start with `prefix`."""
     found = duck.rows(
         connection,
         "SELECT database_name, table_name FROM system.main.duckdb_tables()"
@@ -271,7 +271,7 @@ def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> l
 
 
 def children_of(connection: duck.Connection, table: Table) -> list[str]:
-    """The names of the tables, in the same schema, whose foreign keys, as DuckDB keeps them, refer to this one."""
+    """Return the tables in the same schema whose DuckDB-enforced foreign keys reference `table`."""
     if table.has_bare_shards:
         return []
     found = duck.rows(
@@ -299,7 +299,7 @@ def native_foreign_keys(connection: duck.Connection, table: Table) -> list[Forei
 
 
 def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
-    """Whether a shard of the table still stores rows that were deleted."""
+    """Return whether any shard of a table still stores deleted rows."""
     stored = f"SELECT estimated_size FROM system.main.duckdb_tables() WHERE {OF_TABLE}"
     return any(
         duck.rows(
@@ -312,7 +312,7 @@ def has_deleted_rows(connection: duck.Connection, table: Table) -> bool:
 
 
 def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
-    """(schema, name), folded, of the tables at either end of a foreign key that DuckDB keeps."""
+    """Return the lowercase (schema, name) of the tables at either end of a DuckDB-enforced foreign key."""
     found = duck.rows(
         connection,
         "SELECT DISTINCT schema_name, table_name, referenced_table"
@@ -324,36 +324,36 @@ def linked_tables(connection: duck.Connection) -> set[tuple[str, str]]:
 def defaults_and_generated(
     connection: duck.Connection, table: str
 ) -> tuple[dict[str, str | None], dict[str, str]]:
-    """By column, the default or None; and by generated column its expression. table: its full name."""
+    """Return the defaults (or None) and the generation expressions by column, given a qualified table name."""
     described = duck.rows(connection, f"DESCRIBE {table}")
     return {row[0]: row[4] for row in described}, generated_columns(connection, table, described)
 
 
 def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str]:
-    """The names, in lower case, of the columns that take NULL."""
+    """Return the lowercase names of a table's nullable columns."""
     described = duck.rows(connection, f"DESCRIBE {shard_table(table, 0)}")
     return frozenset(str(row[0]).lower() for row in described if row[2] == "YES")
 
 
 def note_change(writer: ShardWriter, change: int) -> None:
-    """Note in the shard, inside its open transaction, that it has made this change of definitions."""
+    """Record in a shard's open transaction that it has applied schema change number `change`."""
     table = f"{shard.alias(writer.number)}.duckraft.changes"
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT CAST({change} AS BIGINT) AS last")
 
 
 def note_committed(writer: ShardWriter, transaction: str) -> None:
-    """Note in the reference shard, inside a transaction that has changed definitions, that it has committed."""
+    """Write a commit marker to the reference shard, inside a transaction that has run DDL."""
     table = f"{shard.alias(writer.number)}.duckraft.committed"
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT {quote_string(transaction)} AS last")
 
 
 def last_committed(connection: duck.Connection) -> str:
-    """The id that was noted so last; empty for none."""
+    """Return the transaction id last recorded by `note_committed`, or an empty string."""
     if not tables_beginning(connection, "duckraft", "committed"):
         return ""
     return str(duck.rows(connection, f"SELECT last FROM {shard.REFERENCE_ALIAS}.duckraft.committed")[0][0])
 
 
 def last_change(connection: duck.Connection, number: int) -> int:
-    """The number of the last change of definitions that shard `number` of the database has made; 0 for none."""
+    """Return the number of the last schema change applied on database shard `number`, or 0."""
     return shard.last_change(connection, number)

@@ -1,4 +1,4 @@
-"""What tables and schemas are called in a text for one shard of the database, wherever that text runs."""
+"""This module builds the SQL names of tables and schemas on a shard. They are valid on any node."""
 
 from __future__ import annotations
 
@@ -10,34 +10,34 @@ from ...types import quote_identifier
 
 
 def shard_table(table: Table, number: int) -> str:
-    """The full name of one shard of a table; a reference table has one. A group uses the user's name."""
+    """Return a table's qualified name on one of its shards. In a replication group, this is the user's name."""
     if table.groups:
         return user_table(table)
     return table_on(table.placements[0 if table.is_reference else number], table.schema, table.name)
 
 
 def user_table(table: Table) -> str:
-    """The name of a table in a user's statement."""
+    """Return a table's qualified name as a user would write it."""
     return f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
 
 
 def table_on(number: int, schema: str, name: str) -> str:
-    """The full name that a table has, or would have, on shard `number` of the database."""
+    """Return the qualified name that a table has, or would have, on database shard `number`."""
     return shard.qualified(number, schema, name)
 
 
 def schema_on(number: int, schema: str) -> str:
-    """The full name that a schema has, or would have, on shard `number` of the database."""
+    """Return the qualified name that a schema has, or would have, on database shard `number`."""
     return f"{shard.alias(number)}.{quote_identifier(schema)}"
 
 
 def shard_of_database(name: str) -> int | None:
-    """The number of the shard that is attached under this name; None if none is."""
+    """Return the number of the shard attached under this name, or None if it is not a shard."""
     return shard.number_of(name)
 
 
 def use_shard(connection: duck.Connection, number: int) -> None:
-    """Have a connection take a user's own table names for those of one shard. Raises errors.Error."""
+    """Make a connection resolve user table names to one shard. Raises errors.Error."""
     shard.use(connection, number)
 
 

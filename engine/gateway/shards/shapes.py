@@ -1,4 +1,4 @@
-"""The columns and keys of a table as the planner wants them, read from DuckDB."""
+"""This module reads a table's columns and keys from DuckDB for the planner."""
 
 from __future__ import annotations
 

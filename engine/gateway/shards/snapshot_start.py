@@ -1,4 +1,4 @@
-"""Taking the snapshot of a DuckDB transaction, which begins with the first look at a file and not with BEGIN."""
+"""This module starts DuckDB snapshots, which are taken at the first access to a file and not at BEGIN."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from ...storage import duck, shard
 
 
 def look(connection: duck.Connection, numbers: Collection[int]) -> None:
-    """Take the snapshot of an open DuckDB transaction on these shards, and on the reference shard.
+    """Take an open DuckDB transaction's snapshot of the given shards and the reference shard.
 
-    A database without tables has none.
+    Nothing happens for no shards, as in a database without tables.
     """
     if not numbers:
         return

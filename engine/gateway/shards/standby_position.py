@@ -1,10 +1,9 @@
-"""How far the shards of a standby have come: a row of the reference shard, which each of its commits renews.
+"""This module stores a standby's replay position in a reference shard row that each of its commits updates.
 
     duckraft.followed    timeline VARCHAR, position BIGINT, resume BIGINT, time_us BIGINT
 
-There is a row for each timeline that was followed, since those of others come along with the files and the log of a
-source that is, or was, a standby itself.
-Promises: of two transactions that go on from one place, one commits at most.
+There is one row per followed timeline, because a source that is or was a standby brings its own rows along in its files
+and WAL. Of two transactions that advance from the same position, at most one commits.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ _TABLE = f"{shard.alias(REFERENCE_SHARD)}.duckraft.followed"
 
 
 def followed(connection: duck.Connection, timeline: str) -> Place | None:
-    """The place that was noted last, if any was. Raises errors.Error."""
+    """Return the last recorded position on a timeline, or None. Raises errors.Error."""
     is_there = (
         "SELECT 1 FROM system.main.duckdb_tables()"
         " WHERE database_name = ? AND schema_name = 'duckraft' AND table_name = 'followed'"
@@ -38,14 +37,14 @@ def followed(connection: duck.Connection, timeline: str) -> Place | None:
 
 
 def begin_following(writer: ShardWriter, timeline: str) -> None:
-    """Make the row, with a place before all others, unless it is there. Raises errors.Error."""
+    """Create a timeline's row at position 0, unless it exists. Raises errors.Error."""
     columns = "timeline VARCHAR PRIMARY KEY, position BIGINT, resume BIGINT, time_us BIGINT"
     writer.execute(f"CREATE TABLE IF NOT EXISTS {_TABLE} ({columns})")
     writer.execute(f"INSERT INTO {_TABLE} VALUES (?, 0, 0, 0) ON CONFLICT DO NOTHING", [timeline])
 
 
 def note_followed(writer: ShardWriter, timeline: str, before: Place, after: Place) -> None:
-    """Go from one place to the next. Raises errors.Error: SerializationError if the row has another one by now."""
+    """Advance the position. Raises errors.Error, or SerializationError if it is no longer `before`."""
     changed = writer.execute(
         f"UPDATE {_TABLE} SET position = ?, resume = ?, time_us = ? WHERE timeline = ? AND position = ?",
         [*astuple(after), timeline, before.position],

@@ -1,9 +1,10 @@
-"""What this process has of a table whose rows are in groups of nodes: an empty one, and a view of that name.
+"""This module represents a distributed table locally by an empty stub table and a view of the same name.
 
-DuckDB lists and describes the empty one as the user's table, with its keys, defaults and indexes. The view reads it,
-so that the bound plan of a query shows which distributed tables that reads.
-Promises: who reads the view gets an error, not a table without rows.
-Leaves to others: what the statements are that make the table (`cluster/distributed/ddl/catalog_sync.py`).
+DuckDB lists and describes the stub as the user's table, with its keys, defaults and indexes. The view reads the stub,
+so a bound plan shows which distributed tables a query uses. Executing a read of the view raises an error instead of
+returning no rows.
+
+`cluster/distributed/ddl/catalog_sync.py` provides the stub's DDL.
 """
 
 from __future__ import annotations
@@ -32,49 +33,49 @@ if TYPE_CHECKING:
 log = logger("duckraft.recovery")
 
 DATABASE = f"{PREFIX}elsewhere"
-"""The database in memory that has the empty tables."""
+"""This in-memory database holds the stub tables."""
 
 _CREATE_INDEX = ("CREATE INDEX", "CREATE UNIQUE INDEX")
 ROWID = Column("rowid", "BIGINT")
 
 
 def empty_table(table: Table) -> str:
-    """The full name of the empty one."""
+    """Return the qualified name of a table's stub."""
     return f"{_schema(table)}.{quote_identifier(table.name)}"
 
 
 def defining_table(table: Table) -> str:
-    """The full name of a DuckDB table with the definition of a local or distributed table."""
+    """Return the qualified name of a DuckDB table that has a local or distributed table's definition."""
     return empty_table(table) if table.is_distributed else shard_table(table, 0)
 
 
 def numbered_name(table: Table) -> str:
-    """The name of `numbered_view`. That is in the schema `main`, where a temporary view can take its place."""
+    """Return the bare name of `numbered_view`. It is in `main` so that a temporary view can shadow it."""
     return f"{rows_name(table)} with rowid"
 
 
 def numbered_view(table: Table) -> str:
-    """The view by which a query reads a distributed table with `rowid` as its last column."""
+    """Return the view that exposes a distributed table with `rowid` as its last column."""
     return f"main.{quote_identifier(numbered_name(table))}"
 
 
 def with_rowid(table: Table) -> Table:
-    """The table as the planner sees that view."""
+    """Return the table with a trailing `rowid` column, as the planner sees `numbered_view`."""
     return replace(table, columns=(*table.columns, ROWID))
 
 
 def index_names(made_by: Sequence[str]) -> set[str]:
-    """The folded names of the indexes in a `GroupedTable.made_by`."""
+    """Return the lowercase index names in a `GroupedTable.made_by`."""
     return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
 def has_states(one: GroupedTable) -> bool:
-    """Whether a table has columns with aggregate states, by what `states.creating` has written."""
+    """Return whether a table has aggregate state columns, judging by the DDL from `aggregate_states.creating`."""
     return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
 
 
 def make(connection: duck.Connection, one: GroupedTable) -> None:
-    """Make both, also in the place of those that are there. Raises errors.Error."""
+    """Create or replace a distributed table's stub and views. Raises errors.Error."""
     table = one.table
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
     duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {_schema(table)}")
@@ -91,7 +92,7 @@ def make(connection: duck.Connection, one: GroupedTable) -> None:
 
 
 def _replace(connection: duck.Connection, table: Table, statements: Sequence[str]) -> bool:
-    """Whether these have made the empty one. Who looks meanwhile finds the old one."""
+    """Replace the stub atomically by running `statements`, and return whether that succeeded."""
     duck.begin(connection)
     try:
         duck.execute(connection, f"DROP TABLE IF EXISTS {empty_table(table)}")
@@ -110,7 +111,7 @@ def _replace(connection: duck.Connection, table: Table, statements: Sequence[str
 
 
 def drop(connection: duck.Connection, table: Table) -> None:
-    """Take the empty one away, if there is one. Raises errors.Error."""
+    """Drop a table's stub, if it exists. Raises errors.Error."""
     attached = duck.rows(
         connection, "SELECT 1 FROM system.main.duckdb_databases() WHERE database_name = ?", [DATABASE]
     )
@@ -124,7 +125,7 @@ def _schema(table: Table) -> str:
 
 
 def _bare(table: Table) -> str:
-    """The statement that makes it with all that the catalog has for the planner."""
+    """Return a fallback CREATE TABLE with only the catalog's columns and primary key."""
     columns = [f"{quote_identifier(column.name)} {column.type}" for column in table.columns]
     if table.primary_key:
         columns.append(f"PRIMARY KEY ({', '.join(map(quote_identifier, table.primary_key))})")
@@ -132,6 +133,7 @@ def _bare(table: Table) -> str:
 
 
 def _refusal(one: GroupedTable, table: Table, nulls: Mapping[str, str]) -> str:
+    """Return a query over the stub that binds normally but raises an error when executed."""
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}
     why = quote_string(f'this statement cannot read distributed table "{table.name}"')

@@ -1,10 +1,10 @@
-"""The alerts of a database as they are, and what has happened to them lately.
+"""The alert board holds the current state and recent history of a database's alerts.
 
-In a cluster the node that looks at the rules sends what is on its board to the others. So each can show it, and whoever
-looks next goes on where the last one was. What each node looks at for itself (`OF_EACH_NODE`) stays there.
+In a cluster, the node that evaluates the rules sends its board to the other nodes, so each can display it and take over
+evaluation. Per-node alerts (`OF_EACH_NODE`) stay local.
 
-Promises: whatever is told stands in the history, which is bounded. Safe for threads.
-Leaves to others: how an alert comes into a state (`states.py`), telling people (`notifications.py`).
+The board is thread-safe, and records every notification in a bounded history. `states.py` defines the transitions, and
+`notifications.py` delivers the events.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ from .snapshots import Entry, Snapshot
 from .states import AlertEvent, AlertState, Happening, Look, next_state
 
 HISTORY = 1000
-"""How many events are kept."""
+"""The history holds this many events."""
 _SHARED = 50
-"""How many of them other nodes are sent."""
+"""This many recent events are sent to other nodes."""
 
 
 class AlertBoard:
-    """Nothing is on it until a rule was looked at."""
+    """An `AlertBoard` holds the state of each rule that has been evaluated."""
 
     def __init__(self) -> None:
         self._known: dict[str, Entry] = {}
         self._told_here: set[str] = set()
-        """The keys of alerts of which this node told that they fired, and that are not over."""
+        """These are the keys of unresolved alerts that this node reported as fired."""
         self._history: deque[AlertEvent] = deque(maxlen=HISTORY)
         self._lock = threading.Lock()
 
     def note(self, rule: AlertRule, look: Look, now: float, *, is_silenced: bool) -> AlertEvent | None:
-        """A rule was looked at. Returns what is to be told."""
+        """Apply a rule's evaluation, and return the event to send, if any."""
         with self._lock:
             after, event = next_state(rule, self.state(rule.key), look, now, is_silenced=is_silenced)
             self._known[rule.key] = Entry(rule.name, rule.level, after)
@@ -48,12 +48,12 @@ class AlertBoard:
             return event
 
     def record(self, event: AlertEvent) -> None:
-        """Something else was told."""
+        """Add an event that is not a state transition to the history."""
         with self._lock:
             self._history.append(event)
 
     def keep(self, keys: Collection[str], now: float) -> list[AlertEvent]:
-        """Forget the alerts whose rules are gone. Returns what is to be told: those that were firing are over."""
+        """Drop the alerts that are not in `keys`, and return `resolved` events for those that had fired."""
         with self._lock:
             gone = [self._known.pop(key) for key in [known for known in self._known if known not in keys]]
             self._told_here &= self._known.keys()
@@ -62,21 +62,21 @@ class AlertBoard:
             return events
 
     def state(self, key: str) -> AlertState | None:
-        """How an alert is; None before it was looked at."""
+        """Return an alert's state, or None before its first evaluation."""
         known = self._known.get(key)
         return None if known is None else known.state
 
     def snapshot(self) -> Snapshot:
-        """What others need to show it, and to go on."""
+        """Return the state that other nodes need to display the alerts and take over evaluation."""
         with self._lock:
             entries = {key: one for key, one in self._known.items() if key not in OF_EACH_NODE}
             events = [event for event in self._history if event.name.lower() not in OF_EACH_NODE]
             return Snapshot(entries, tuple(events[-_SHARED:]))
 
     def adopt(self, snapshot: Snapshot, now: float) -> list[AlertEvent]:
-        """Show what another node has sent. Returns what is to be told: what only this one has told of is over.
+        """Adopt another node's snapshot, and return `resolved` events for alerts that only this node reported.
 
-        What it was sent before says nothing of that: what two nodes send may come in another order.
+        Earlier snapshots cannot be used to find these alerts, because messages from two nodes may be reordered.
         """
         with self._lock:
             told = {key: self._known[key] for key in self._told_here}
@@ -93,6 +93,6 @@ class AlertBoard:
             return events
 
     def history(self) -> list[AlertEvent]:
-        """What was told, oldest first."""
+        """Return the recorded events, oldest first."""
         with self._lock:
             return sorted(self._history, key=lambda event: event.at)

@@ -1,8 +1,10 @@
-"""The rules that every database has until somebody alters, silences or drops them.
+"""These built-in alert rules apply to every database unless a user alters, silences or drops them.
 
-What statements do is asked of all nodes; locks are held at the primary, which looks at the rules.
-Promises: they read system tables only, and none of them is true of a database in good health that is left alone. A
-value, where there is one, says what it is about: the nodes that are down, the seconds of a lag.
+Rules about statements query all nodes. Rules about locks need only the primary, which holds the locks and evaluates the
+rules.
+
+The rules read only system tables, and none fires on a healthy, idle database. A rule's value, if any, describes the
+problem, such as the nodes that are down or the seconds of lag.
 """
 
 from __future__ import annotations
@@ -113,7 +115,7 @@ OF_CLUSTERS: tuple[AlertRule, ...] = (
         "nodes are running different versions: {value}",
     ),
 )
-"""Those of databases with several nodes."""
+"""These rules apply only to clusters."""
 
 OF_ALL: tuple[AlertRule, ...] = (
     AlertRule(
@@ -284,15 +286,15 @@ OF_ALL: tuple[AlertRule, ...] = (
 )
 
 OF_EACH_NODE = frozenset({"no_primary"})
-"""The keys of those that each node looks at, and tells of: another one may not be able to, or see it otherwise."""
+"""Every node evaluates and reports these rules itself, because another node may be unable to, or may disagree."""
 
 BUILT_IN = {rule.key: rule for rule in (*OF_CLUSTERS, *OF_ALL)}
-"""By key."""
+"""This maps each built-in rule's key to the rule."""
 
 _OF_ROWS = frozenset({"shard_skew"})
 
 
 def of_standby(rules: AlertRules) -> AlertRules:
-    """Those that are about a standby itself. Its source looks at the others, and nobody is to be told twice."""
+    """Return the rules about a standby itself. Its source evaluates the rest, so they would notify twice."""
     kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _OF_ROWS)
     return replace(rules, defined=kept, dropped=rules.dropped | _OF_ROWS)

@@ -1,8 +1,7 @@
-"""Looking at conditions: each is asked as a query, in a session that can only read, and for a limited time.
+"""This module evaluates alert conditions as queries, in read-only sessions with a timeout.
 
-Promises: whatever is wrong with a condition comes back as a `Look` with an error; a session that was ended is replaced
-by a new one. A condition sees what the role that owns its rule may see, and nothing else.
-Leaves to others: when to look (`watch.py`), opening sessions (`database.py`).
+Any failure is returned in `Look.error`, and a closed session is replaced. A condition runs with exactly the privileges
+of its rule's owner. `watch.py` schedules the evaluations, and `database.py` opens the sessions.
 """
 
 from __future__ import annotations
@@ -19,14 +18,14 @@ from ...parser.sequences import draws
 from .states import Look
 
 LIMIT_S, PATIENT_LIMIT_S = 3.0, 10.0
-"""How long a look may take, and one that follows a look that was cut short."""
+"""These are the timeouts for a normal evaluation and for the retry after a timeout."""
 
 _BEGINNING = (
-    "SET consistency = 'weak'",  # Who watches must see something above all when there is no quorum.
+    "SET consistency = 'weak'",  # Monitoring matters most when there is no quorum.
     "SET default_transaction_read_only = on",
-    "SELECT 1 FROM duckraft.state",  # What is loaded late is loaded before the time counts.
+    "SELECT 1 FROM duckraft.state",  # This triggers lazy loading before the timeout applies.
 )
-"""What a session runs first."""
+"""Each new session runs these statements first."""
 _COMPARES = frozenset({"=", "==", "<", ">", "<=", ">=", "<>", "!=", "IS"})
 _JOINS = frozenset({"AND", "OR", "NOT", "IN", "BETWEEN", "LIKE", "ILIKE", "SIMILAR", "CASE"})
 _OPENING, _CLOSING = frozenset("([{"), frozenset(")]}")
@@ -35,11 +34,11 @@ _USER_IS_GONE = "28000"
 
 
 class AskingSession(Protocol):
-    """A session of the database, as far as it is needed here."""
+    """This protocol is the part of a database session that alert evaluation uses."""
 
     @property
     def closed(self) -> bool:
-        """Whether it was ended."""
+        """Return whether the session is closed."""
         ...
 
     def execute(self, sql: str) -> Any:
@@ -47,23 +46,26 @@ class AskingSession(Protocol):
         ...
 
     def cancel(self) -> None:
-        """Stop what runs there; any thread may call it."""
+        """Cancel the running statement. Any thread may call this."""
         ...
 
     def close(self) -> None:
-        """End it."""
+        """Close the session."""
         ...
 
 
 class Conditions:
-    """Used by one thread at a time, but for `cancel`. open_session: for a role; empty for the program itself."""
+    """`Conditions` evaluates alert conditions. Only `cancel` is thread-safe.
+
+    `open_session` takes a role name, which is empty for the embedding program.
+    """
 
     def __init__(self, open_session: Callable[[str], AskingSession]) -> None:
         self._open = open_session
         self._sessions: dict[str, AskingSession] = {}
 
     def look(self, rule: AlertRule, *, patiently: bool = False) -> Look:
-        """Whether the condition of a rule is true now. patiently: it may take longer than usual."""
+        """Evaluate a rule's condition. `patiently` selects the longer timeout."""
         limit_s = PATIENT_LIMIT_S if patiently else LIMIT_S
         try:
             session = self._session(rule.owner)
@@ -71,7 +73,7 @@ class Conditions:
             ((is_true, value),) = session.execute(question(rule.condition)).fetchall()
         except Error as error:
             if error.sqlstate == _USER_IS_GONE and rule.owner in self._sessions:
-                self._sessions.pop(rule.owner).close()  # There may be another one of this name by now.
+                self._sessions.pop(rule.owner).close()  # A new role may have this name by now.
             return Look(
                 error=error.message[:_LONGEST_TEXT], was_cut_short=isinstance(error, QueryCanceledError)
             )
@@ -82,7 +84,7 @@ class Conditions:
         return Look(is_true is True, None if value is None else _text(value))
 
     def cancel(self) -> None:
-        """Stop the look that is being taken."""
+        """Cancel the evaluation in progress."""
         for session in list(self._sessions.values()):
             session.cancel()
 
@@ -107,15 +109,15 @@ class Conditions:
 
 
 def question(condition: str) -> str:
-    """The query that tells whether a condition is true, and what it compares: in `x > 5`, that is `x`."""
+    """Return a query for a condition's truth value and its compared value, which is `x` in `x > 5`."""
     compared = _compared(condition)
     return f"SELECT ({condition}\n), {'NULL' if compared is None else f'({compared})'}"
 
 
 def check(condition: str, run: Callable[[str], Any]) -> None:
-    """Raise an errors.Error for a condition that can never be looked at; its position is one in the condition.
+    """Validate a condition, using `run` to execute SQL as its owner.
 
-    run: runs a statement for its owner.
+    Raises errors.Error, with a position relative to the condition, if it can never be evaluated.
     """
     if draws(condition):
         raise ProgrammingError("alert condition cannot modify data or sequences", sqlstate="42501")
@@ -136,7 +138,7 @@ def check(condition: str, run: Callable[[str], Any]) -> None:
 
 
 def _is_one_expression(condition: str) -> bool:
-    """Whether its parentheses match: what closes ours would make something else of the question."""
+    """Return whether the brackets balance, so that the condition cannot escape from the enclosing query."""
     depth = 0
     for lexeme in significant(condition):
         if lexeme.kind is Kind.SYMBOL:
@@ -147,7 +149,7 @@ def _is_one_expression(condition: str) -> bool:
 
 
 def _compared(condition: str) -> str | None:
-    """What stands before the one comparison that a condition is; None if it is something else."""
+    """Return the left operand if a condition is a single comparison, otherwise None."""
     at: Lexeme | None = None
     for lexeme in _outside_parentheses(significant(condition)):
         word = lexeme.upper or lexeme.text
@@ -159,12 +161,12 @@ def _compared(condition: str) -> str | None:
 
 
 def _outside_parentheses(lexemes: Sequence[Lexeme]) -> list[Lexeme]:
-    """Those that stand in no parentheses or brackets."""
+    """Return the lexemes outside all parentheses and brackets."""
     return [lexemes[at] for at in outermost(lexemes) if lexemes[at].text not in NESTING]
 
 
 def _text(value: object) -> str:
-    """A value for people: of a fraction, its first three digits."""
+    """Format a value for display, rounding floats below 100 to three significant digits."""
     if isinstance(value, float):
         return f"{value:.0f}" if abs(value) >= 100 else f"{value:.3g}"
     return str(value)[:_LONGEST_TEXT]

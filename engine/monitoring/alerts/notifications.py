@@ -1,8 +1,7 @@
-"""Telling of alerts: the log, callbacks of the program, and a webhook.
+"""This module delivers the alert events of `board.py` to the log, to callbacks and to a webhook.
 
-Promises: whoever tells never waits, whatever those do who hear of it. Each callback hears of everything in order, in a
-thread of its own; one that is busy for long misses what comes meanwhile beyond a bound, and the log says so.
-Leaves to others: what is told (`board.py`).
+The sender never blocks on a receiver. Each callback gets the events in order, in its own thread. If its queue
+overflows, it misses events and a warning is logged.
 """
 
 from __future__ import annotations
@@ -24,9 +23,9 @@ if TYPE_CHECKING:
 Callback = Callable[[AlertEvent], object]
 
 WAITING = 1000
-"""How many events may wait for one callback."""
+"""Each callback's queue holds this many events."""
 _LAST_S = 1.0
-"""How long those that still wait when the database closes may take."""
+"""Shutdown waits at most this long for a callback's queued events."""
 _LEVELS = {
     Level.INFO: logging.INFO,
     Level.WARNING: logging.WARNING,
@@ -38,7 +37,11 @@ log = logging.getLogger("duckraft.alerts")
 
 
 class Notifications:
-    """Safe for threads. webhook_url: of the webhook now; empty for none. undelivered: told when it takes nothing."""
+    """`Notifications` delivers alert events and is thread-safe.
+
+    `webhook_url` returns the current URL, or an empty string. `undelivered` is called when webhook delivery starts to
+    fail.
+    """
 
     def __init__(
         self, webhook_url: Callable[[], str], undelivered: Callable[[AlertEvent, str], None]
@@ -46,13 +49,13 @@ class Notifications:
         self._webhook_url = webhook_url
         self._undelivered = undelivered
         self.origin: Callable[[], Origin] | None = None
-        """Tells who this is; set by a node of a cluster."""
+        """A cluster node sets this to identify itself in webhook messages."""
         self._webhook: Webhook | None = None
         self._callbacks: list[_Courier] = []
         self._lock = threading.Lock()
 
     def on_alert(self, callback: Callback) -> Callable[[], None]:
-        """Have a callback hear of everything from now on, until what this returns is called."""
+        """Subscribe a callback to all future events, and return a function that unsubscribes it."""
         courier = _Courier(callback)
         with self._lock:
             self._callbacks.append(courier)
@@ -65,7 +68,7 @@ class Notifications:
         return stop
 
     def tell(self, event: AlertEvent) -> None:
-        """Something has happened."""
+        """Send an event to the log and the callbacks, and to the webhook if it is `fired` or `resolved`."""
         level = logging.INFO if event.event is Happening.RESOLVED else _LEVELS[event.level]
         about = {"alert": event.name, "level": event.level.value}
         log.log(level, "alert %s %s: %s", event.name, event.event, event.message, extra=about)
@@ -77,11 +80,11 @@ class Notifications:
             self._sender().tell(event)
 
     def test(self, event: AlertEvent) -> list[tuple[str, str]]:
-        """Tell of an event now. Returns who was told, and what came of it."""
+        """Send a test event now, and return (receiver, outcome) pairs."""
         self.tell(event)
         told = [("log", "written"), ("callbacks", f"{len(self._callbacks)} called")]
         if url := self._webhook_url():
-            from .webhook import Origin, place_of, test  # Late: it needs a whole HTTP client.
+            from .webhook import Origin, place_of, test  # Imported lazily: it loads an HTTP client.
 
             told.append((place_of(url), test(url, event, (self.origin or Origin)()) or "taken"))
         return told
@@ -95,7 +98,7 @@ class Notifications:
             return self._webhook
 
     def close(self) -> None:
-        """Tell nobody any more. Closing twice is fine."""
+        """Stop the callbacks and the webhook. This is idempotent."""
         with self._lock:
             couriers, self._callbacks = self._callbacks, []
         for courier in couriers:
@@ -105,7 +108,7 @@ class Notifications:
 
 
 class _Courier:
-    """Brings events to one callback."""
+    """This delivers events to one callback in a dedicated thread."""
 
     def __init__(self, callback: Callback) -> None:
         self._callback = callback
@@ -113,14 +116,14 @@ class _Courier:
         self._thread = start_thread(self._run, name="duckraft-alert-callback", daemon=True)
 
     def give(self, event: AlertEvent) -> None:
-        """An event to bring."""
+        """Queue an event, or drop it with a warning if the queue is full."""
         try:
             self._waiting.put_nowait(event)
         except queue.Full:
             log.warning("callback is busy and was not notified of alert %s", event.name)
 
     def close(self) -> None:
-        """Bring what waits, if that does not take long, and nothing after it."""
+        """Wait briefly for queued events to be delivered, and stop."""
         with suppress(queue.Full):
             self._waiting.put_nowait(None)
         if threading.current_thread() is not self._thread:
@@ -130,5 +133,5 @@ class _Courier:
         while (event := self._waiting.get()) is not None:
             try:
                 self._callback(event)
-            except Exception:  # It is the program's, and the next event may be one that it can deal with.
+            except Exception:  # The callback is user code, and may succeed with the next event.
                 log.exception("callback for alert %s failed", event.name)

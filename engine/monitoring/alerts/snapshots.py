@@ -1,8 +1,7 @@
-"""The alerts of a database as one node of a cluster tells them to the others.
+"""This module serializes the alert state that one cluster node sends to the others.
 
-Promises: `decode(encode(snapshot)) == snapshot`. What is no snapshot, or one of another version that cannot be read,
-raises ValueError, KeyError or TypeError.
-Leaves to others: when it is sent, and to whom (`proxy/node/alerts.py`).
+`decode(encode(snapshot)) == snapshot` holds. A malformed or incompatible message raises ValueError, KeyError or
+TypeError. `proxy/node/alerts.py` sends the snapshots.
 """
 
 from __future__ import annotations
@@ -20,14 +19,14 @@ from .states import AlertEvent, AlertState, Happening
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """An alert on the board. name, level: of its rule."""
+    """An `Entry` is an alert on the board, with its rule's name and level."""
 
     name: str
     level: Level
     state: AlertState
 
     def over(self, now: float, why: str) -> AlertEvent:
-        """What is told when it has fired, and is no more."""
+        """Return the `resolved` event for a fired alert that ends for the reason `why`."""
         began_at = self.state.true_since or self.state.since
         message = f"{why}: {self.state.message}"
         return AlertEvent(now, self.name, self.level, Happening.RESOLVED, None, message, began_at)
@@ -35,13 +34,13 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """What one node sends to others: the alerts by key, and what was told last."""
+    """A `Snapshot` holds the alerts by key and the most recent events."""
 
     entries: Mapping[str, Entry]
     events: tuple[AlertEvent, ...]
 
     def knows_of(self, key: str, told: Entry) -> bool:
-        """Whether its sender knows of an alert that was told: it fires there, too, or was resolved since."""
+        """Return whether the sender knows of a fired alert: it also fires there, or was resolved since."""
         known = self.entries.get(key)
         return (known is not None and known.state.is_told) or any(
             event.event is Happening.RESOLVED and event.name == told.name and event.at >= told.state.since
@@ -50,10 +49,10 @@ class Snapshot:
 
 
 def encode(snapshot: Snapshot) -> bytes:
-    """A snapshot as a message."""
+    """Serialize a snapshot as JSON."""
     return json.dumps(asdict(snapshot)).encode()
 
 
 def decode(message: bytes) -> Snapshot:
-    """The snapshot in a message. Raises ValueError, KeyError or TypeError."""
+    """Deserialize a snapshot. Raises ValueError, KeyError or TypeError."""
     return msgspec.convert(json.loads(message), Snapshot)

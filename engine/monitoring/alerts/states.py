@@ -1,11 +1,12 @@
-"""What an alert does, look by look: a table of states without a clock, a database or a thread.
+"""This module is the alert state machine. It has no clock, database or thread.
 
     ok ─ true ─> pending ─ true for long enough ─> firing ─ not true ─> ok
-     any ─ cannot be told ─> failing ─ can be told again ─> as if it had been ok, or firing if that was told
+    any ─ evaluation fails ─> failing ─ evaluation succeeds ─> as from ok, or from firing if `fired` was sent
 
-Promises: `fired` is told once, and once after it `resolved`, whatever happens between the two. What begins and ends
-while it is silenced is not told; what still fires when the silence ends is told then.
-Leaves to others: looking (`watch.py`), keeping and telling (`board.py`, `notifications.py`).
+`fired` is sent once and is followed by exactly one `resolved`. An alert that starts and ends while silenced sends
+nothing; one that still fires when the silence ends is reported then.
+
+`watch.py` evaluates the rules, `board.py` stores the states, and `notifications.py` sends the events.
 """
 
 from __future__ import annotations
@@ -16,11 +17,11 @@ from ...catalog.alert_rules import AlertRule, Level
 from ...lazy import dataclass
 
 VALUE = "{value}"
-"""What stands in a message for the value that the condition compares; where it does not, the value comes last."""
+"""This placeholder in a message stands for the compared value. Without it, the value is appended."""
 
 
 class State(StrEnum):
-    """How an alert is. FAILING: its condition cannot be looked at, so nobody knows."""
+    """These are the states of an alert. FAILING means that its condition cannot be evaluated."""
 
     OK = "ok"
     PENDING = "pending"
@@ -29,9 +30,10 @@ class State(StrEnum):
 
 
 class Happening(StrEnum):
-    """What is told of an alert. FAILED: its condition cannot be looked at. TEST: somebody tries who hears of it.
+    """These are the kinds of alert event.
 
-    UNDELIVERED: the webhook begins to take nothing; that is only noted.
+    FAILED means that the condition cannot be evaluated, and TEST is a user's delivery test. UNDELIVERED means that the
+    webhook has started to fail; it is recorded but not sent.
     """
 
     FIRED = "fired"
@@ -43,9 +45,9 @@ class Happening(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Look:
-    """What a look at a condition has found. value: what it compares, as text. error: why nothing could be told.
+    """This is the result of evaluating a condition.
 
-    was_cut_short: whether that is because it took too long.
+    `value` is the compared value as text. `error` explains a failure, and `was_cut_short` marks it as a timeout.
     """
 
     is_true: bool = False
@@ -56,10 +58,10 @@ class Look:
 
 @dataclass(frozen=True, slots=True)
 class AlertState:
-    """An alert after a look. Times are in seconds since 1970.
+    """This is an alert's state after an evaluation. Times are Unix seconds.
 
-    since: when it came into this state. true_since: since when the condition is true; None if it is not. is_told:
-    whether `fired` was told, and `resolved` not yet.
+    `since` is when it entered the state, and `true_since` when the condition became true (None if it is not). `is_told`
+    means that `fired` was sent and `resolved` was not yet.
     """
 
     state: State
@@ -72,7 +74,7 @@ class AlertState:
 
 @dataclass(frozen=True, slots=True)
 class AlertEvent:
-    """Something to be told. at: in seconds since 1970. began_at: when what is wrong began."""
+    """An `AlertEvent` is a notification at Unix time `at`, about a problem that started at `began_at`."""
 
     at: float
     name: str
@@ -86,7 +88,7 @@ class AlertEvent:
 def next_state(
     rule: AlertRule, before: AlertState | None, look: Look, now: float, *, is_silenced: bool = False
 ) -> tuple[AlertState, AlertEvent | None]:
-    """How an alert is after a look, and what is to be told. before: None if this is the first one."""
+    """Return an alert's next state and the event to send, if any. `before` is None the first time."""
     is_told = before is not None and before.is_told
     true_since = _true_since(before, look, now)
     if look.error:
@@ -114,7 +116,7 @@ def next_state(
 
 
 def _true_since(before: AlertState | None, look: Look, now: float) -> float | None:
-    """Since when the condition is true. A clock that was set back begins anew; an alert that was told goes on."""
+    """Return when the condition became true, capped at `now`. A fired alert keeps that time across errors."""
     known = None if before is None else before.true_since
     if look.error:
         return known if before is not None and before.is_told else None

@@ -1,10 +1,11 @@
-"""Who looks at the rules of a database, again and again, in a thread of its own.
+"""This module evaluates a database's alert rules periodically in a background thread.
 
-Promises: no statement waits for it. A rule is looked at five times while it must be true, at least once a minute, and
-at most once a second; one whose condition takes long is looked at less often, so that no rule takes more than a
-tenth of the time of a thread. One that fails holds up no other. A look that takes too long is tried again before it
-counts: on a busy machine, most of all just after the start, that says nothing of the rule.
-Leaves to others: what the rules are (the catalog), looking (`conditions.py`), what follows (`states.py`).
+No statement waits for it. A rule is evaluated five times per FOR duration, at least once a minute and at most once a
+second. Slow rules are evaluated less often, so that none uses more than a tenth of a thread. A failing rule does not
+block other rules. A timeout is retried before it counts, because on a busy machine, especially just after startup, it
+says nothing about the rule.
+
+The catalog stores the rules, `conditions.py` runs them, and `states.py` derives the alert states.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ if TYPE_CHECKING:
     from .conditions import AskingSession, Conditions
 
 LOOKS = 5
-"""How often a rule is looked at while it must be true."""
+"""A rule is evaluated this many times per FOR duration."""
 OFTEN_S, SELDOM_S = 1.0, 60.0
 _SHARE = 10
 
@@ -37,10 +38,10 @@ log = logging.getLogger("duckraft.alerts")
 
 
 class AlertWatch:
-    """That of one database. Safe for threads.
+    """`AlertWatch` evaluates one database's rules after `start`. It is thread-safe.
 
-    rules: gives those of the catalog in force. open_session: for a role; None where there are no sessions, and
-    nothing is looked at. has_cluster: whether the database has several nodes. Nothing is looked at before `start`.
+    `rules` returns the current catalog's rules. `open_session` opens a session for a role; if it is None, nothing is
+    evaluated. `has_cluster` returns whether the database runs in a cluster.
     """
 
     def __init__(
@@ -51,56 +52,55 @@ class AlertWatch:
     ) -> None:
         self.board = AlertBoard()
         self.webhook_url: Callable[[], str] = lambda: rules().webhook
-        """The URL that is told; a cluster has a setting for it."""
+        """This returns the webhook URL. A cluster takes it from a cluster setting."""
         self.notifications = Notifications(lambda: self.webhook_url(), self._note_undelivered)
         self.is_on_duty: Callable[[], bool] = lambda: True
-        """Whether it is to look at the rules; set by a node of a cluster, where one does it for all, but for those of
-        `OF_EACH_NODE`."""
+        """This returns whether this node evaluates the rules. In a cluster one node does, except for `OF_EACH_NODE`."""
         self.share: Callable[[], None] = lambda: None
-        """Told whenever the board may have changed, before anybody hears of it; set there, too."""
+        """A cluster node sets this callback, which runs after possible board changes and before notifications."""
         self.moot: Callable[[], Collection[str]] = lambda: ()
-        """The keys of the built-in rules that are known to be false now, so that a seldom look is enough."""
+        """This returns the keys of built-in rules that are known to be false, and so are evaluated rarely."""
         self.often_s = OFTEN_S
-        """How long it rests between two rounds; a test may want less."""
+        """This is the pause between rounds. Tests may shorten it."""
         self._rules = rules
         self._open_session = open_session
         self._has_cluster = has_cluster
         self._due: dict[str, tuple[AlertRule, float]] = {}
-        """By key, when the rule is looked at next (`time.monotonic`); a rule that was changed, at once."""
+        """This maps keys to each rule and its next `time.monotonic` due time. A changed rule is due at once."""
         self._late: set[str] = set()
-        """The keys of rules whose last look was cut short, and that are to be looked at once more."""
+        """These are the keys of rules whose last evaluation timed out and will be retried."""
         self._conditions: Conditions | None = None
         self._thread: threading.Thread | None = None
         self._closing = threading.Event()
         self._lock = threading.Lock()
 
     def rules(self) -> dict[str, AlertRule]:
-        """The rules in force, by key."""
+        """Return the active rules by key."""
         built_in = (*OF_CLUSTERS, *OF_ALL) if self._has_cluster() else OF_ALL
         return self._rules().in_force(built_in)
 
     def silenced_until(self, key: str) -> int | None:
-        """Until when an alert is silenced, in seconds since 1970; None if it is not."""
+        """Return the Unix time until which an alert is silenced, or None if it is not."""
         until = self._rules().silenced_until(key)
         return until if until is not None and until > time.time() else None
 
     def start(self) -> None:
-        """Look at the rules from now on. Starting twice is fine."""
+        """Start evaluating the rules. This is idempotent."""
         with self._lock:
             if self._thread is None and not self._closing.is_set() and self._open_session is not None:
-                from .conditions import Conditions  # Late: most programs never need it.
+                from .conditions import Conditions  # Imported lazily: most programs never need it.
 
                 self._conditions = Conditions(self._open_session)
                 self._thread = start_thread(self._run, name="duckraft-alerts", daemon=True)
 
     def adopt(self, snapshot: Snapshot) -> None:
-        """Another node of the cluster looks at the rules, and has found this."""
+        """Adopt the results of the node that evaluates the rules."""
         if not self.is_on_duty():
             for over in self.board.adopt(snapshot, time.time()):
                 self.notifications.tell(over)
 
     def test(self, rule: AlertRule) -> list[tuple[str, str]]:
-        """Tell of an alert as if it had fired. Returns who was told, and what came of it."""
+        """Send a test notification for a rule, and return (receiver, outcome) pairs."""
         now = time.time()
         message = f"this is a test: {rule.message.replace(VALUE, '…') or rule.condition}"
         event = AlertEvent(now, rule.name, rule.level, Happening.TEST, None, message, now)
@@ -109,12 +109,12 @@ class AlertWatch:
         return self.notifications.test(event)
 
     def close(self) -> None:
-        """Look at nothing any more, and tell nobody. Closing twice is fine."""
+        """Stop evaluation and notifications. This is idempotent."""
         with self._lock:
             self._closing.set()
         if self._thread is not None and self._conditions is not None:
             while self._thread.is_alive():
-                self._conditions.cancel()  # Again, should it have begun a look since.
+                self._conditions.cancel()  # Repeat, in case another evaluation has begun.
                 self._thread.join(0.05)
         self.notifications.close()
 
@@ -125,12 +125,12 @@ class AlertWatch:
         while not self._closing.wait(self.often_s):
             try:
                 self._look_round(conditions)
-            except Exception:  # Who watches must not end by a mistake that may not come again.
+            except Exception:  # A transient error must not end monitoring.
                 log.exception("could not evaluate alert rules; will retry")
         conditions.close()
 
     def _look_round(self, conditions: Conditions) -> None:
-        """Look at the rules whose turn it is."""
+        """Evaluate the rules that are due."""
         rules = self.rules()
         if is_on_duty := self.is_on_duty():
             for over in self.board.keep(rules.keys(), time.time()):
@@ -150,7 +150,7 @@ class AlertWatch:
             is_second = key in self._late
             look = conditions.look(rule, patiently=is_second)
             if self._closing.is_set() or not self._is_for_me(key):
-                return  # The look may have been cancelled, or another node tells of it by now.
+                return  # The evaluation may have been canceled, or another node has taken over.
             self._late.discard(key)
             if look.was_cut_short and not is_second and not self._is_in(key, State.FAILING):
                 self._late.add(key)
@@ -167,7 +167,7 @@ class AlertWatch:
         try:
             return self.moot()
         except (Error, OSError):
-            return ()  # The rules that it concerns will fail, and say why.
+            return ()  # The affected rules will fail and report the error.
 
     def _is_for_me(self, key: str) -> bool:
         return key in OF_EACH_NODE or self.is_on_duty()

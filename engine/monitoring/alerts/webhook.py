@@ -1,9 +1,7 @@
-"""Telling a web server of alerts: JSON as Prometheus' Alertmanager sends it, which many receivers take.
+"""This module posts alerts to a webhook in the widely supported JSON format of Prometheus's Alertmanager.
 
-Each alert is a group of its own, with a message of its own.
-
-Promises: whoever tells never waits, whatever the receiver does. What it does not take is sent again (`outbox.py`).
-Leaves to others: which address it is (a setting).
+Each alert is a separate group and message. The sender never blocks on the receiver, and failed deliveries are retried
+(`outbox.py`). The URL comes from a setting.
 """
 
 from __future__ import annotations
@@ -31,9 +29,9 @@ from .states import AlertEvent, Happening
 
 TIMEOUT_S, TEST_TIMEOUT_S = 10.0, 3.0
 _LAST_S = 1.0
-"""How long what still waits when the database closes may take."""
+"""Shutdown waits at most this long for queued events."""
 _NOT_YET = "0001-01-01T00:00:00Z"
-"""What Alertmanager writes where an alert has not ended."""
+"""Alertmanager uses this end time for an alert that is still firing."""
 
 _GROUPED_BY = ("alertname", "cluster", "instance")
 
@@ -42,21 +40,24 @@ log = logging.getLogger("duckraft.alerts")
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """Who tells of an alert: the node of a cluster; both are empty without one."""
+    """An `Origin` names the cluster and node that send an alert. Both are empty outside a cluster."""
 
     cluster: str = ""
     node: str = ""
 
 
 class _StaysThere(HTTPRedirectHandler):
-    """A POST that is sent elsewhere would become a GET, which tells nobody anything: it is a failure."""
+    """This handler treats redirects as failures, because a redirected POST becomes a GET without the payload."""
 
     def redirect_request(self, *_: Any, **__: Any) -> None:
         return None
 
 
 class Webhook:
-    """Safe for threads. url: of the receiver now; empty for none. undelivered: told when it begins to take nothing."""
+    """A `Webhook` sends events in the background and is thread-safe.
+
+    `url` returns the current URL, or an empty string. `undelivered` is called when delivery starts to fail.
+    """
 
     def __init__(
         self,
@@ -73,7 +74,7 @@ class Webhook:
         self._thread: threading.Thread | None = None
 
     def tell(self, event: AlertEvent) -> None:
-        """Have an event sent."""
+        """Queue an event for delivery."""
         if not self._url():
             return
         with self._changed:
@@ -82,11 +83,11 @@ class Webhook:
             self._outbox.add(event)
             self._changed.notify()
             if self._thread is None:
-                with suppress(Error):  # The next event tries again, and this one waits for it.
+                with suppress(Error):  # The event stays queued, and the next one retries the thread.
                     self._thread = start_thread(self._run, name="duckraft-webhook", daemon=True)
 
     def close(self) -> None:
-        """Send what waits, if that does not take long, and nothing after it. Closing twice is fine."""
+        """Wait briefly for queued events to be sent, and stop. This is idempotent."""
         with self._changed:
             self._closing = True
             self._changed.notify()
@@ -96,7 +97,7 @@ class Webhook:
     def _run(self) -> None:
         while (event := self._next()) is not None:
             url = self._url()
-            # If there is none any more, that is all to be done.
+            # If the URL has been removed, the event counts as delivered.
             failure = post(url, [event], origin=self._origin()) if url else ""
             with self._changed:
                 if not failure:
@@ -106,7 +107,7 @@ class Webhook:
                 self._undelivered(event, f"could not deliver to {place_of(url)}, will retry: {failure}")
 
     def _next(self) -> AlertEvent | None:
-        """Wait for something to send; None when there will be nothing any more."""
+        """Wait for the next event to send, or return None at shutdown."""
         with self._changed:
             while True:
                 if given_up := self._outbox.give_up(time.time()):
@@ -124,7 +125,7 @@ class Webhook:
 def post(
     url: str, events: Sequence[AlertEvent], timeout_s: float = TIMEOUT_S, origin: Origin = Origin()
 ) -> str:
-    """Send events to a receiver, as one message. Returns why that has failed; empty if it has not."""
+    """Post events as one message. Return the reason for a failure, or an empty string on success."""
     body = json.dumps(payload(events, origin)).encode()
     try:
         request = _request(url, body)
@@ -140,7 +141,7 @@ def post(
 
 
 def _request(url: str, body: bytes) -> Request:
-    """A POST. A user and a password in the address go as HTTP Basic; urllib would take them for a part of the host."""
+    """Build a POST. Credentials in the URL become HTTP Basic, since urllib would read them as the host."""
     headers = {"Content-Type": "application/json", "User-Agent": "duckraft"}
     who, _, host = urlsplit(url).netloc.rpartition("@")
     if who:
@@ -149,14 +150,14 @@ def _request(url: str, body: bytes) -> Request:
 
 
 def test(url: str, event: AlertEvent, origin: Origin = Origin()) -> str:  # noqa: PT028
-    """Send an event that is over at once, under a name of its own. Returns why that has failed; empty if it has not."""
+    """Fire and resolve a test alert under a distinct name. Return the reason for a failure, if any."""
     fired = replace(event, name=f"{event.name} (test)")
     over = replace(fired, event=Happening.RESOLVED)
     return post(url, [fired], TEST_TIMEOUT_S, origin) or post(url, [over], TEST_TIMEOUT_S, origin)
 
 
 def payload(events: Sequence[AlertEvent], origin: Origin = Origin()) -> dict[str, Any]:
-    """The message that Alertmanager would send of these alerts as one group, in version 4 of its format."""
+    """Return the Alertmanager version 4 message for these events as one group."""
     alerts = [_alert(event, origin) for event in events]
     is_firing = any(alert["status"] == "firing" for alert in alerts)
     labels = _common([alert["labels"] for alert in alerts])
@@ -176,7 +177,7 @@ def payload(events: Sequence[AlertEvent], origin: Origin = Origin()) -> dict[str
 
 
 def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
-    """What all of these have."""
+    """Return the items that all the dictionaries share."""
     return {name: value for name, value in found[0].items() if all(one.get(name) == value for one in found)}
 
 
@@ -185,7 +186,7 @@ def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
     labels = {"alertname": event.name, "severity": event.level.value, "job": "duckraft"}
     if origin.cluster:
         labels["cluster"] = origin.cluster
-    # Of the others the next primary tells that they are over, which must be the same alert.
+    # Cluster-wide alerts have no node label, because the next primary must be able to resolve them.
     is_of_node = origin.node != "" and event.name.lower() in OF_EACH_NODE
     if is_of_node:
         labels["instance"] = origin.node
@@ -206,6 +207,6 @@ def _moment(seconds: float) -> str:
 
 
 def place_of(url: str) -> str:
-    """The address without what may be secret in it."""
+    """Return only a URL's scheme, host and port, because the rest may contain secrets."""
     parts = urlsplit(url)
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"

@@ -1,1 +1,1 @@
-"""The memory and CPU that the machine, or its container, has for this process."""
+"""This package measures the memory and CPU that the host or container makes available to this process."""

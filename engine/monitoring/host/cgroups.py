@@ -1,6 +1,6 @@
-"""The control groups of Linux that this process is in: of its container, and those above, in versions 1 and 2.
+"""This module finds the Linux cgroups (v1 and v2) of this process, including their ancestors.
 
-Leaves to others: what their files mean (`memory.py`, `cpu.py`).
+`memory.py` and `cpu.py` interpret their files.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ _MEMBERSHIP, _GROUPS = Path("/proc/self/cgroup"), Path("/sys/fs/cgroup")
 
 
 def control_groups(controller: str) -> Iterator[tuple[Path, int]]:
-    """The directories that may have the files of a controller, each with its version. Not all of them are there."""
+    """Yield (directory, cgroup version) for each candidate location of a controller. Some may not exist."""
     try:
         lines = _MEMBERSHIP.read_text().splitlines()
     except OSError:
@@ -25,14 +25,14 @@ def control_groups(controller: str) -> Iterator[tuple[Path, int]]:
             top, version = _GROUPS / controller, 1
         else:
             continue
-        # A container may see its own group at the top, and be told the name that it has outside.
+        # A container may have its own cgroup mounted at the root, while /proc reports its path on the host.
         group = Path(name.lstrip("/"))
         for inner in (group, *group.parents):
             yield top / inner, version
 
 
 def numbers_in(path: Path) -> dict[str, int]:
-    """Of a file with a name and a number in each line. Raises OSError, ValueError."""
+    """Parse a file with a name and a number on each line. Raises OSError or ValueError."""
     return {
         words[0]: int(words[1]) for line in path.read_text().splitlines() if len(words := line.split()) > 1
     }

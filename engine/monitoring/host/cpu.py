@@ -1,6 +1,6 @@
-"""How much of the processors was idle lately: of those that this process may run on, and of its container's quota.
+"""This module measures recent idle CPU, within this process's CPU affinity and its container's quota.
 
-Promises: nothing is measured but when somebody asks. What is not known counts as used.
+It measures only on demand, and counts unknown usage as busy.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from contextlib import suppress
 from .cgroups import control_groups, numbers_in
 
 _WINDOW_S, _STALE_S = 0.5, 30.0
-"""A shorter time says too little, and a longer one nothing of the present."""
+"""A shorter interval is too noisy, and a longer one is out of date."""
 
 Usage = Mapping[str, tuple[float, float]]
-"""By what limits this process: the seconds of processor time that were used so far, and those in one second."""
+"""This maps each CPU limit to the CPU seconds used so far and the CPU seconds available per second."""
 
 
 def usage() -> Usage:
-    """That of now."""
-    import psutil  # Late: few programs move rows.
+    """Return the current CPU usage under each limit."""
+    import psutil  # Imported lazily: few programs move rows.
 
     try:
         times = psutil.cpu_times(percpu=True)
-    except OSError:  # A sandbox may hide them.
+    except OSError:  # A sandbox may hide CPU times.
         times = []
     allowed = os.sched_getaffinity(0) if hasattr(os, "sched_getaffinity") else range(len(times))
     idle = [one.idle for number, one in enumerate(times) if number in allowed]
@@ -35,7 +35,7 @@ def usage() -> Usage:
 
 def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
     for group, version in control_groups("cpu"):
-        with suppress(OSError, KeyError, ValueError):  # Without a limit it says "max".
+        with suppress(OSError, KeyError, ValueError):  # Without a limit, the file contains "max".
             if version == 2:
                 quota, period = map(int, (group / "cpu.max").read_text().split())
                 used_s = numbers_in(group / "cpu.stat")["usage_usec"] / 1e6
@@ -49,7 +49,7 @@ def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
 
 
 class ProcessorRoom:
-    """Safe for threads."""
+    """This tracks spare CPU capacity and is thread-safe."""
 
     def __init__(
         self, usage: Callable[[], Usage] = usage, clock: Callable[[], float] = time.monotonic
@@ -62,7 +62,7 @@ class ProcessorRoom:
         self._idle_share = 0.0
 
     def idle_share(self) -> float:
-        """From 0 to 1, of the limit that is nearest, since it was measured last."""
+        """Return the idle fraction (0 to 1) of the tightest limit since the previous measurement."""
         with self._lock:
             passed_s = self._clock() - self._measured_at
             if passed_s >= _WINDOW_S:

@@ -1,7 +1,6 @@
-"""How much memory there is for this process: of its container, if that has a limit, or of the machine.
+"""This module measures free memory under the container's limit or, without one, on the host.
 
-Promises: what the system takes back from its caches as soon as somebody needs it counts as free. Limits of control
-groups are found in versions 1 and 2, also those of the groups above.
+Reclaimable page cache counts as free. It honors cgroup v1 and v2 limits, including those of ancestor groups.
 """
 
 from __future__ import annotations
@@ -15,12 +14,12 @@ _FILES = {
     1: ("memory.limit_in_bytes", "memory.usage_in_bytes", "total_"),
     2: ("memory.max", "memory.current", ""),
 }
-"""By version: the files of the limit and of what is used, and how the names of caches begin in `memory.stat`."""
+"""Each cgroup version has a limit file, a usage file, and a prefix for the cache counters in `memory.stat`."""
 _CACHES = ("inactive_file", "active_file")
 
 
 def free_share() -> float | None:
-    """From 0 to 1; None if the system does not say."""
+    """Return the free fraction of memory (0 to 1), or None if the system does not report it."""
     try:
         machine = numbers_in(_PROC / "meminfo")
         total = machine["MemTotal:"] * 1024
@@ -32,7 +31,7 @@ def free_share() -> float | None:
 
 
 def _share_of(group: Path, version: int, machine_bytes: int) -> float | None:
-    """What is free of a group's limit; None if it has none."""
+    """Return the free fraction of a cgroup's memory limit, or None if it has no limit."""
     limit_name, used_name, prefix = _FILES[version]
     try:
         limit = (group / limit_name).read_text().strip()

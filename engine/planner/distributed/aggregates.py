@@ -1,6 +1,6 @@
-"""Plans GROUP BY: each group aggregates its own rows, and only the partial results move.
+"""This module plans GROUP BY so that each location aggregates its own rows and only partial results move.
 
-Leaves to others: which functions can be merged from parts, and how (`planner/mergeable.py`).
+`planner/mergeable.py` defines which functions can be merged, and how.
 """
 
 from __future__ import annotations
@@ -17,16 +17,16 @@ from .placement import Placed, Placement, Planning, Scheme
 _SLIGHTLY_MORE = 1.25
 """Skipping the partial aggregate may move this many times the bytes."""
 _FEW_GROUPS = 100
-"""Fewer than this do not spread evenly over the places."""
+"""Fewer groups than this do not spread evenly over the locations."""
 _ZERO_WITHOUT_ROWS = frozenset({"count", "count_star", "regr_count", "approx_count_distinct"})
 
 
 @dataclass(slots=True)
 class Phases:
-    """An aggregate in two phases, as the operators from the bottom up.
+    """`Phases` describes a two-phase aggregate, from the bottom operator up.
 
-    inputs: values that the first phase also groups by, since the second needs each distinct one. partial, final: the
-    calls of each phase. results: computed of the final calls.
+    `inputs` are extra grouping keys of the first phase, whose distinct values the second needs. `partial` and `final`
+    are the calls of each phase, and `results` are computed from the final calls.
     """
 
     inputs: dict[Expr, Column] = field(default_factory=dict)
@@ -35,14 +35,14 @@ class Phases:
     results: dict[Column, Expr] = field(default_factory=dict)
 
     def first(self, child: Node, keys: Sequence[Column]) -> Aggregate:
-        """The first phase, by these keys."""
+        """Return the partial aggregate of `child`, grouped by `keys`."""
         values = {column: value for value, column in self.inputs.items() if column is not value}
         all_keys = tuple(dict.fromkeys([*keys, *self.inputs.values()]))
         return Aggregate(Extend(child, values), all_keys, self.partial, is_partial=True)
 
 
 def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_final: bool) -> Placed:
-    """An aggregate over its planned input. is_final: no join follows."""
+    """Place an aggregate over its placed input. `is_final` means that no join follows."""
     if child.placement.keeps_together(node.common_keys):
         return _local(node, child)
     phases = split(planning, node, child.placement)
@@ -72,7 +72,7 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
 def _gains_nothing(
     planning: Planning, node: Aggregate, child: Placed, partial: Placed, *, is_final: bool
 ) -> bool:
-    """Whether the first phase would build a large hash table, only to move as much as without it."""
+    """Return whether partial aggregation would build a large hash table and barely reduce the transfer."""
     if node.sets or not any(map(is_key, node.keys)) or node.traits:
         return False
     if not planning.is_large(partial.node, partial.node.columns, is_final=is_final):
@@ -93,7 +93,7 @@ def _local(node: Aggregate, child: Placed) -> Placed:
 def _distinct_key(
     planning: Planning, node: Aggregate, phases: Phases, partial: Placed, *, is_final: bool
 ) -> Column | None:
-    """The argument of all DISTINCT calls, if it spreads many rows better than the keys of the groups do."""
+    """Return the shared argument of all DISTINCT calls if it is a better shuffle key than the grouping keys."""
     calls = [call for call in phases.final.values() if call.is_distinct]
     arguments = {call.arguments for call in calls}
     if len(arguments) != 1 or node.sets or any(column.sample for column in phases.partial):
@@ -109,9 +109,9 @@ def _distinct_key(
 def by_distinct_argument(
     planning: Planning, node: Aggregate, child: Placed
 ) -> tuple[list[Placed], list[Expr]] | None:
-    """A large aggregate with several DISTINCT arguments as one aggregate for each, and the conditions that join them.
+    """Split a large aggregate into one per DISTINCT argument; return them with their join conditions, or None.
 
-    Together they would move every combination of their values, which may be every row.
+    A single aggregate would shuffle every combination of the arguments, which may be every row.
     """
     parts: dict[tuple[Expr, ...], dict[Column, Call]] = {}
     for column, call in node.calls.items():
@@ -140,12 +140,12 @@ def _needs_distinct_values(call: Call) -> bool:
 
 
 def _is_additive(call: Call) -> bool:
-    """Whether it can be merged from parts that have no value in common."""
+    """Return whether a DISTINCT call can be merged from partitions that share no value."""
     return call.name in ("count", "sum") and not call.order and not call.suffix
 
 
 def split(planning: Planning, node: Aggregate, placement: Placement | None) -> Phases | None:
-    """The two phases of an aggregate; None if a call needs all rows. placement: of the rows of the first phase."""
+    """Split an aggregate into two phases, or return None if a call needs all rows. `placement` is its input's."""
     phases, distinct = Phases(), list(filter(_needs_distinct_values, node.calls.values()))
     # All or none: grouping by the argument of one call would put a value of another into several partial results.
     are_disjoint = (
@@ -165,14 +165,15 @@ def split(planning: Planning, node: Aggregate, placement: Placement | None) -> P
 
 
 def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bool:
-    """Leave a DISTINCT call to the second phase, which the first gives each of its arguments once."""
+    """Try to defer a DISTINCT call to the second phase, with the first phase deduplicating its arguments."""
     if call.order or call.expression.traits & ~Trait.FALLIBLE:
         return False
     if call.condition is not None and call.expression.traits:
         return False  # The filter may be there to keep an argument from failing.
 
     def kept(value: Expr) -> Expr:
-        if value not in phases.inputs:  # A constant too: without keys, no rows would give one partial row.
+        # Include constants: without keys, an empty input would give one partial row.
+        if value not in phases.inputs:
             typed = value if isinstance(value, Column) else _typed(planning, value)
             phases.inputs[value] = typed
         return phases.inputs[value]
@@ -193,7 +194,7 @@ def _type_of(planning: Planning, value: Expr) -> str:
 
 
 def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
-    """Add the two phases of one call; False if it has none."""
+    """Add a call's two phases to `phases`, or return False if it cannot be split."""
     name, new = call.name, planning.columns.new
     if call.suffix or name in HOLISTIC or has_count(name, len(call.arguments)):
         return False
@@ -201,7 +202,7 @@ def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phas
         return False
 
     def merged(partial: Call, function: str, sql_type: str) -> Column:
-        """A column of the second phase with this function of a partial call. Equal calls share it."""
+        """Return the final-phase column that applies `function` to a partial call. Equal calls share it."""
         part = next((one for one, known in phases.partial.items() if known == partial), None)
         part = part or new(partial.name, sql_type, column.collation)
         merge = Call(function, f"system.main.{function}", (part,))
@@ -239,7 +240,7 @@ def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phas
 
 
 def _average(planning: Planning, node: Aggregate, call: Call, column: Column) -> str | None:
-    """A template of an average over its sum and count; None for other calls, and for types that need a state."""
+    """Return a template for an average from its sum and count; None for other calls or types that need a state."""
     if call.name not in MEANS or column.type != "DOUBLE":
         return None
     shares_parts = any(

@@ -1,8 +1,7 @@
-"""Estimates of how many rows an operator gives.
+"""This module estimates the row counts of operators.
 
-Filters on tables and numbers of distinct values are measured; joins assume that the side with fewer distinct keys has
-a subset of the other's. Nothing is measured before a decision asks for it.
-Promises: an estimate only chooses among plans with the same result.
+Table filter selectivities and distinct counts are measured, but only when a decision needs them. Joins assume that the
+side with fewer distinct keys has a subset of the other's. Estimates only choose among equivalent plans.
 """
 
 from __future__ import annotations
@@ -55,10 +54,11 @@ _SMALL_TABLE_ROWS = 200_000
 
 
 class Estimator:
-    """Estimates for the plans of one query.
+    """An `Estimator` estimates cardinalities for the plans of one query.
 
-    ctes: it may grow. places: how many may each aggregate their own rows. is_bound: it takes filters to keep all rows,
-    and so measures nothing that depends on the constants of the query.
+    `ctes` may grow during planning. `places` is the number of locations that may aggregate partially. With `is_bound`,
+    it computes upper bounds by assuming that filters keep all rows, and so measures nothing that depends on the query's
+    constants.
     """
 
     def __init__(
@@ -72,17 +72,17 @@ class Estimator:
         self._distinct: dict[tuple[Node, frozenset[Expr]], float] = {}
 
     def rows(self, node: Node) -> float:
-        """The rows of an operator at all places together, copies counted once; one at least."""
+        """Estimate an operator's rows over all locations, counting replicated rows once. The minimum is 1."""
         if node not in self._rows:
             self._rows[node] = max(1.0, self._count(node))
         return self._rows[node]
 
     def bytes(self, node: Node, columns: Iterable[Column]) -> float:
-        """The size of those of these columns that an operator has."""
+        """Estimate the bytes that an operator outputs for the given columns."""
         return self.rows(node) * max(1, sum(width(one.type) for one in columns if one in node.columns))
 
     def distinct(self, node: Node, expressions: Iterable[Expr]) -> float:
-        """The distinct combinations of these values in the rows of an operator."""
+        """Estimate the distinct combinations of these expressions in an operator's rows."""
         wanted = frozenset(uncast(one) for one in expressions if one.columns)
         if not wanted:
             return 1.0
@@ -93,13 +93,13 @@ class Estimator:
         return self._distinct[node, wanted]
 
     def identifies(self, node: Node, expressions: Iterable[Expr]) -> bool:
-        """Whether these values are estimated to be about unique in the rows of an operator."""
+        """Return whether these expressions are estimated to be nearly unique in an operator's rows."""
         return self.distinct(node, expressions) >= _NEARLY_ALL * self.rows(node)
 
     def is_nearly_unique(self, node: Node, expressions: Iterable[Expr]) -> bool:
-        """Whether a sample of one table shows that few rows agree in these values.
+        """Return whether a sample of one table shows that these expressions are nearly unique.
 
-        `distinct` is no evidence of that: it overrates values of several tables that depend on each other.
+        `distinct` is not evidence of that, because it overestimates correlated values from several tables.
         """
         wanted = {uncast(one) for one in expressions if not one.traits}
         match node:
@@ -120,7 +120,7 @@ class Estimator:
         return False
 
     def matching_share(self, join: Join) -> float:
-        """The share of the rows of a join's left input whose keys the right input has."""
+        """Estimate the fraction of a join's left rows whose keys occur in the right input."""
         left = self.distinct(join.left, (key.left for key in join.keys))
         return min(1.0, self.distinct(join.right, (key.right for key in join.keys)) / left)
 
@@ -196,7 +196,7 @@ class Estimator:
         return self.rows(node) if found is None else min(found, self.rows(node))
 
     def _of_inputs(self, node: Node, wanted: frozenset[Expr]) -> float | None:
-        """The combinations if the values of different inputs are independent; None for values that are made here."""
+        """Estimate distinct combinations assuming independent inputs, or return None for values computed here."""
         own = [one for one in wanted if not any(one.columns <= below.columns for below in node.inputs)]
         if any(one.type != "BOOLEAN" for one in own):
             return None
@@ -214,10 +214,10 @@ class Estimator:
         return independent
 
     def _through_keys(self, node: Node, wanted: frozenset[Expr]) -> float:
-        """A bound on the combinations in joins with dimensions, whose values follow from the keys of the facts.
+        """Bound the distinct combinations in a star join, where the fact table's keys determine dimension values.
 
-        It sees what independence misses: a customer's purchases are on few dates, though the date is another table's.
-        It takes one sample. Through `distinct` it would take one for each subset of the dimensions.
+        This captures correlations that independence misses: a customer buys on few dates, though the date is in another
+        table. It takes one sample, whereas `distinct` would take one per subset of the dimensions.
         """
         match node:
             case Scan():
@@ -239,7 +239,7 @@ class Estimator:
         return inf
 
     def _sides(self, join: Join) -> tuple[Node, Node, dict[Expr, Expr]]:
-        """The input that drives a join, the other one, and the other's key for each of the first one's."""
+        """Return a join's driving input, its other input, and a map from the former's keys to the latter's."""
         if join.kind is JoinKind.INNER and self.rows(join.right) > self.rows(join.left):
             return join.right, join.left, {key.right: key.left for key in join.keys}
         return join.left, join.right, {key.left: key.right for key in join.keys}
@@ -268,7 +268,7 @@ def _writer(scan: Scan) -> Callable[[Expr], str]:
 
 
 def _on_table(node: Filter) -> tuple[Scan, str] | None:
-    """The table that a filter is applied to, and its condition as SQL; None if it is applied to anything else."""
+    """Return a filter's table scan and its condition as SQL, or None if it is volatile or not over a scan."""
     below = node.child
     condition: Expr = connect("AND", node.conditions)
     while isinstance(below, Extend) and not condition.traits & Trait.SWOLLEN:

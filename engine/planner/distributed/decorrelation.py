@@ -43,7 +43,7 @@ from .reader import DOMAIN
 
 
 def decorrelate(query: Query) -> Query:
-    """The query without the domains that can be replaced, and with each CTE that is read once in its place."""
+    """Eliminate the replaceable domains of a query, and inline each CTE that is read only once."""
     if any(name.startswith(DOMAIN) for name in query.ctes):
         guarded: set[str] = set()
         root = _decorrelated(query.root, guarded, may_fail=False)
@@ -61,7 +61,7 @@ def _inlined(query: Query) -> Query:
             return [node.name]
         found = [name for below in node.inputs for name in references(below)]
         if isinstance(node, SetOperation) and node.recursion:
-            found += references(node.inputs[1])  # Each step reads them again.
+            found += references(node.inputs[1])  # Each iteration reads them again.
         return found
 
     def inline(node: Node) -> Node:
@@ -82,16 +82,17 @@ def _is_domain(node: Node) -> bool:
 
 
 def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
-    """may_fail: an operator above it can fail on rows that only a domain excludes.
+    """Decorrelate a subtree.
 
-    guarded: collects the CTEs that are read below such an operator.
+    `may_fail` means that an operator above can fail on rows that only a domain excludes. `guarded` collects the CTEs
+    read below such an operator.
     """
     if may_fail and isinstance(node, Reference):
         guarded.add(node.name)
     below_may_fail = may_fail or bool(node.traits & Trait.FALLIBLE)
     if not isinstance(node, Join):
         return node.mapped(lambda below: _decorrelated(below, guarded, may_fail=below_may_fail))
-    # The join that ends a subquery takes only those rows of it that the outer rows ask for.
+    # The join at the top of a subquery keeps only the rows that match outer rows.
     ends_subquery = node.kind.is_left_driven and any(key.op == NOT_DISTINCT for key in node.keys)
     left = _decorrelated(node.left, guarded, may_fail=below_may_fail or node.kind is JoinKind.SINGLE)
     right = _decorrelated(node.right, guarded, may_fail=below_may_fail and not ends_subquery)
@@ -106,14 +107,14 @@ def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
 def _equal_values(
     domain: Node, others: frozenset[Column], conditions: Sequence[Expr], ops: Sequence[str]
 ) -> dict[Column, Expr] | None:
-    """For each column of a domain, an expression over other columns that it is equated with; None if one has none."""
+    """Map each domain column to an equated expression over `others`, or return None if any column lacks one."""
     keys = (join_key(one, domain.columns, others) for one in conditions if not one.traits)
     values = {key.left: key.right for key in keys if key and key.op in ops and isinstance(key.left, Column)}
     return values if values.keys() == domain.columns else None
 
 
 def _substituted(conditions: Sequence[Expr], values: dict[Column, Expr]) -> list[Expr]:
-    """The conditions with these values in them, where comparing a value with itself is simplified."""
+    """Substitute values into conditions, and simplify comparisons of a value with itself."""
     found: list[Expr] = []
     for condition in (substitute(one, values) for one in conditions):
         op, sides = op_of(condition), arguments_of(condition)
@@ -129,7 +130,7 @@ def _product(relations: Sequence[Node]) -> Node:
 
 
 def _with_equal_values(node: Node) -> Node:
-    """Inner joins without a domain whose columns are all equated with those of the other relations."""
+    """Remove from inner joins any domain whose columns are all equated with those of other relations."""
     graph = flatten(node, _is_domain)
     for domain in filter(_is_domain, graph.relations):
         others = [one for one in graph.relations if one is not domain]
@@ -142,7 +143,7 @@ def _with_equal_values(node: Node) -> Node:
 
 
 def _with_outer_columns(join: Join) -> Join:
-    """A semi or anti join that compares the outer columns themselves, where its right input compared the domain."""
+    """Rewrite a semi or anti join to compare the outer columns directly, instead of a domain on its right."""
     graph = flatten(join.right, _is_domain)
     own = [substitute(one, graph.aliases) for one in join.conditions]
     for domain in filter(_is_domain, graph.relations):
@@ -156,7 +157,7 @@ def _with_outer_columns(join: Join) -> Join:
 
 
 def _hoisted(join: Join) -> Node | None:
-    """The operators that the right input applies to each row of a domain, applied to each row of the left input."""
+    """Apply the right input's per-row operators to the left input instead of its domain, or return None."""
     chain: list[Node] = []
     node, conditions = join.right, list(join.conditions)
     while not _is_domain(node):

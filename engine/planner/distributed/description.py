@@ -1,4 +1,4 @@
-"""What EXPLAIN says about the operators of a fragment."""
+"""This module describes a fragment's operators for EXPLAIN."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ _WHOLE = 0.9
 
 
 def steps(nodes: Sequence[Node]) -> str:
-    """The kinds of work that these operators do, each once."""
+    """List the distinct kinds of work that these operators do."""
     return ", ".join(dict.fromkeys(filter(None, map(_step, nodes))))
 
 
@@ -52,11 +52,11 @@ def _step(node: Node) -> str:
 
 
 def hint(exchange: Exchange, nodes: Sequence[Node], estimator: Estimator) -> str | None:
-    """Advice, if an exchange moves about every row of a large table. nodes: those of its fragment."""
+    """Return advice if an exchange moves nearly all of a large table. `nodes` are its fragment's operators."""
     scans = [node for node in nodes if isinstance(node, Scan)]
     scan = max(scans, key=estimator.rows, default=None)
     if any(isinstance(node, Aggregate) for node in nodes):
-        return None  # Its rows are not those of one table.
+        return None  # Aggregated rows are not a table's rows.
     if scan is None or not _LARGE_TABLE_ROWS <= estimator.rows(scan) <= estimator.rows(exchange) / _WHOLE:
         return None
     used: frozenset[Column] = frozenset() if exchange.destination is None else exchange.destination.columns

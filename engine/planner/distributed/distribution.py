@@ -1,8 +1,7 @@
-"""Decides where each operator runs, and puts an exchange wherever its input is elsewhere.
+"""This module decides where each operator runs, and inserts an exchange wherever its input is elsewhere.
 
-Promises: operators stay with their rows as long as that gives the right result. What may differ between evaluations is
-evaluated once.
-Leaves to others: joins (`joins.py`) and aggregates (`aggregates.py`).
+Operators run where their rows are, as long as that is correct. Nondeterministic operators are evaluated only once.
+`joins.py` places joins, and `aggregates.py` aggregates.
 """
 
 from __future__ import annotations
@@ -45,7 +44,7 @@ _MOST_ROWS = 2**62
 
 
 class Distribution:
-    """Plans one query."""
+    """A `Distribution` places the operators of one query."""
 
     def __init__(
         self, query: Query, environment: Environment, statistics: Statistics, columns: Columns
@@ -54,7 +53,7 @@ class Distribution:
         self.planning = Planning(environment, statistics, columns, dict(query.ctes), self._place)
 
     def distributed(self) -> Query:
-        """The query with its exchanges; its root runs at the coordinator. Raises UnsupportedError."""
+        """Return the query with exchanges added and its root at the coordinator. Raises UnsupportedError."""
         wanted = frozenset(self._query.outputs)
         root = self._place(self._query.root, wanted, is_final=True)
         root = self.planning.at_coordinator(root, wanted, "the result goes to the client")
@@ -62,7 +61,7 @@ class Distribution:
         return replace(self._query, root=root.node, ctes=ctes)
 
     def _place(self, node: Node, wanted: frozenset[Column], *, is_final: bool = False) -> Placed:
-        """is_final: no join is above it, so rows that have to meet can do so at the coordinator."""
+        """Place a subtree. `is_final` means that no join is above it, so rows may be combined at the coordinator."""
         match node:
             case Scan():
                 placed = self._scan(node, ())
@@ -163,18 +162,18 @@ class Distribution:
         return child
 
     def _for_client(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
-        """The rows at the coordinator, unless they must stay."""
+        """Gather rows at the coordinator, unless they cannot move."""
         return self.planning.at_coordinator(placed, wanted, reason) if placed.can_move else placed
 
     def _window(
         self, node: Window, wanted: frozenset[Column], conditions: Sequence[Expr], *, is_final: bool
     ) -> Placed:
-        """conditions: those that its rows are filtered by next."""
+        """Place a window operator. `conditions` are the filters directly above it."""
         needed = node.needs(wanted) & node.child.columns
         child = self._input(node, needed, is_final=is_final)
         if not child.placement.keeps_together(node.partition):
             if (bound := _rank_bound(node, conditions)) is not None:
-                # A row that is not among the first at its own place is not among the first of all.
+                # A row outside the local top N cannot be in the global top N.
                 ((rank, call),) = node.values.items()
                 local = self.planning.columns.like(rank)
                 ranked = Window(child.node, {local: call}, node.partition)
@@ -184,7 +183,7 @@ class Distribution:
         return Placed(child.under(node).node, child.placement.once())
 
     def _limit(self, node: Limit, wanted: frozenset[Column], *, is_final: bool) -> Placed:
-        """Each place keeps its own first rows before they meet."""
+        """Place a LIMIT, applying it at each location before the rows are gathered."""
         sort = node.child if isinstance(node.child, Sort) and node.child.is_deterministic else None
         needed = wanted if sort is None else sort.needs(wanted)
         child = self._place(node.child if sort is None else sort.child, needed, is_final=is_final)
@@ -215,7 +214,7 @@ class Distribution:
     def _at_one_place(self, node: SetOperation, branches: Sequence[Placed]) -> Placed:
         planning = self.planning
         places, moved = planning.everywhere, list(branches)
-        # Those that cannot move decide on the place.
+        # Inputs that cannot move determine the location.
         for at, branch in sorted(enumerate(branches), key=lambda pair: pair[1].can_move):
             common = tuple(place for place in places if place in branch.placement.places)
             if branch.placement.is_partitioned or not common:
@@ -237,14 +236,14 @@ class Distribution:
 
 
 def _is_within(placement: Placement, places: Sequence[int]) -> bool:
-    """Whether an input of UNION ALL can be evaluated at all these places, and needs no other."""
+    """Return whether a UNION ALL input can be evaluated at all these locations, and needs no other."""
     if placement.is_partitioned:
         return set(placement.places) == set(places)
     return set(placement.places) >= set(places) and not placement.is_fixed
 
 
 def _concatenated(node: SetOperation, branches: Sequence[Placed], places: tuple[int, ...]) -> Placed:
-    """UNION ALL at each of these places. The first of them gets the rows that are not partitioned over them."""
+    """Run UNION ALL at each location. Inputs not partitioned over these locations go to the first one."""
     first = term("literal", str(places[0]))
     inputs: list[Node] = []
     placements: list[Placement] = []
@@ -272,7 +271,7 @@ def _concatenated(node: SetOperation, branches: Sequence[Placed], places: tuple[
 
 
 def _rank_bound(window: Window, conditions: Sequence[Expr]) -> Expr | None:
-    """A condition that keeps the first rows of each partition, if only those are wanted of a ranking."""
+    """Return `rank <= n` if the conditions keep only the top rows of a ranking window, otherwise None."""
     if len(window.values) != 1 or window.traits & Trait.VOLATILE:
         return None
     ((rank, call),) = window.values.items()

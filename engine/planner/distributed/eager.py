@@ -18,16 +18,17 @@ from .placement import Placed, Planning
 from .pruning import in_order
 
 _WORTHWHILE = 0.5
-"""The share of the rows that may be left at most."""
+"""Eager aggregation must reduce the rows to at most this fraction."""
 _INEXACT_KEYS = ("FLOAT", "DOUBLE", "INTERVAL")
-"""Types with values that are equal but not the same, such as 0 and −0."""
+"""These types have values that are equal but distinguishable, such as 0 and −0."""
 
 
 @dataclass(slots=True)
 class Eager:
-    """An aggregate over inner joins, which may have its first phase among them.
+    """This is an aggregate over inner joins, whose first phase may be pushed below some of them.
 
-    keys: the values of its keys that are computed above the joins. arguments: the columns that its calls read.
+    `keys` defines the grouping keys that are computed above the joins, and `arguments` are the columns that its calls
+    read.
     """
 
     aggregate: Aggregate
@@ -39,7 +40,7 @@ class Eager:
 
     @property
     def wanted(self) -> frozenset[Column]:
-        """The columns that it needs of the joins."""
+        """Return the columns that the aggregate needs from the joins."""
         keys = columns_of(substitute(key, self.keys) for key in self.aggregate.keys)
         if self.is_applied:
             return keys | frozenset(self.phases.partial) | frozenset(self.phases.inputs.values())
@@ -47,11 +48,11 @@ class Eager:
 
     @property
     def common_keys(self) -> list[Expr]:
-        """The keys that are in every grouping set, over the columns of the joins."""
+        """Return the keys shared by all grouping sets, expressed over the joins' columns."""
         return [substitute(key, self.keys) for key in self.aggregate.common_keys]
 
     def applied(self, planning: Planning, member: Placed, joined_by: frozenset[Column]) -> Placed | None:
-        """The first phase over one input of the joins; None if it cannot be there, or would keep too many rows."""
+        """Apply the first phase to one join input, or return None if that is invalid or keeps too many rows."""
         if self.is_applied or not self.arguments <= member.node.columns:
             return None
         grouped_by = columns_of(substitute(key, self.keys) for key in self.aggregate.keys)
@@ -67,7 +68,7 @@ class Eager:
 
 
 def eager_of(planning: Planning, node: Aggregate) -> Eager | None:
-    """The aggregate as a candidate; None if it is not over inner joins, or a call cannot be merged by value."""
+    """Return an eager aggregation candidate, or None unless it is over inner joins and merges by value."""
     below, values = node.child, dict[Column, Expr]()
     while isinstance(below, Extend) and not below.traits:
         values = {column: substitute(value, below.values) for column, value in values.items()} | dict(

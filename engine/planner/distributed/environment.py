@@ -1,4 +1,4 @@
-"""What the distributed planner asks of DuckDB and of the cluster."""
+"""This module defines the distributed planner's interfaces to DuckDB and the cluster."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from ..plan import Plan
 
 @dataclass(frozen=True, slots=True)
 class BoundTable:
-    """A table of the catalog, as it appears in a bound plan: the first branch of a UNION ALL.
+    """A `BoundTable` is a catalog table, which a bound plan shows as the first branch of a UNION ALL.
 
-    other_branches: how many more belong to it. collations: by the names of its columns.
+    `other_branches` counts its remaining branches, and `collations` is keyed by column name.
     """
 
     table: Table
@@ -25,11 +25,11 @@ class BoundTable:
 
 
 class Environment(Protocol):
-    """The coordinator's DuckDB. Methods raise UnsupportedError where it has no answer."""
+    """This is the interface to the coordinator's DuckDB. Methods raise UnsupportedError if it cannot answer."""
 
     @property
     def group_count(self) -> int:
-        """Groups are the places 0 to this number − 1; the coordinator is the place with this number."""
+        """Return the number n of groups. They are locations 0 to n − 1, and the coordinator is location n."""
         ...
 
     def export(self, sql: str, parameters: Parameters) -> str:
@@ -37,47 +37,47 @@ class Environment(Protocol):
         ...
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """The table that a bound plan reads under this full name; None for a relation of the coordinator alone."""
+        """Resolve a qualified name in a bound plan, or return None for a coordinator-only relation."""
         ...
 
     def name_at_coordinator(self, table: Table) -> str:
-        """The SQL name of a local table."""
+        """Return the SQL name of a local table."""
         ...
 
     def functions(self) -> Mapping[str, Function]:
-        """All functions by name in lower case."""
+        """Return all functions by lowercase name."""
         ...
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
-        """The types of a query's columns. is_constant: they depend on its text alone."""
+        """Return a query's column types. `is_constant` means that they depend only on its text."""
         ...
 
     def literal(self, call: str) -> tuple[str, str]:
-        """The value of a call that is constant within the statement, as an SQL string, and its type."""
+        """Evaluate a call that is constant within the statement, and return its SQL string literal and type."""
         ...
 
     def values(self, constants: Sequence[str]) -> Sequence[Any] | None:
-        """The values of constant expressions; None if one of them fails."""
+        """Evaluate constant expressions, or return None if any fails."""
         ...
 
 
 class Statistics(Protocol):
-    """Estimates of the data. Conditions and expressions name the table's columns; None means unknown."""
+    """This provides data estimates. Conditions and expressions use the table's column names; None means unknown."""
 
     def rows(self, table: Table) -> int:
-        """The rows of a table, or of one copy of a reference table."""
+        """Estimate a table's rows, counting one copy of a reference table."""
         ...
 
     def selectivity(self, table: Table, condition: str) -> float | None:
-        """The share of the rows for which a condition holds."""
+        """Estimate the fraction of rows that satisfy a condition."""
         ...
 
     def distinct(self, table: Table, expressions: Sequence[str], condition: str) -> float | None:
-        """The distinct combinations of these values, among the rows for which the condition holds if there is one."""
+        """Estimate the distinct combinations of expressions, among the rows that satisfy any given condition."""
         ...
 
     def source_rows(self, relation: str) -> int | None:
-        """The rows of a relation of the coordinator that is no table of the catalog."""
+        """Estimate the rows of a coordinator relation that is not a catalog table."""
         ...
 
 
@@ -90,4 +90,4 @@ class Exchanges:
     with_estimates: bool = True
     """Every fragment gets an estimate, for EXPLAIN. Otherwise only what a decision needs is estimated."""
     accepts: Callable[[Plan], bool] = lambda _plan: True
-    """It tells whether the executor can run a plan."""
+    """This returns whether the executor can run a plan."""

@@ -1,7 +1,7 @@
-"""Reads the expressions of DuckDB's exported SQL, in which every operator has its parentheses.
+"""This module parses the fully parenthesized expressions in DuckDB's exported SQL.
 
-Promises: calls that are constant within a statement, such as `now()`, become literals, so all groups use one value.
-Leaves to others: clauses and relations (`reader.py`).
+Calls that are constant within a statement, such as `now()`, become literals, so that all groups use one value.
+`reader.py` parses clauses and relations.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ CLOCKS = frozenset(
         *("get_current_time", "current_localtime", "current_localtimestamp"),
     }
 )
-"""The functions that tell the time of the statement."""
+"""These functions return the statement's timestamp, date or time."""
 SYSTEM = '"system"'
 
 _STABLE = CLOCKS | {"current_setting", "current_database", "current_schema", "getvariable"}
@@ -52,9 +52,9 @@ _PARSERS = frozenset(
     }
 )
 _JSON_READERS = re.compile(r"->>?|from_json.*|json_(?!valid|object|array$|quote).*")
-"""They fail on a text that is no JSON."""
+"""These functions fail on invalid JSON."""
 _DIVISIONS = frozenset({"//", "%", "divide", "mod"})
-"""They fail if the divisor is zero, unlike `/`."""
+"""Unlike `/`, these fail if the divisor is zero."""
 _INFIX = frozenset({"+", "-", "*"})
 _BEFORE_OPERAND = frozenset({"AND", "OR", "NOT", "WHEN", "THEN", "ELSE", "FROM", "BETWEEN", "WHERE", "BY"})
 _BINARY_COLLATIONS = frozenset({"c", "posix", "binary"})
@@ -66,7 +66,7 @@ Item = str | Expr
 
 @dataclass(slots=True)
 class Extracted:
-    """The calls in one select list that need an operator of their own, by the column that stands for each."""
+    """These are the calls in a select list that need their own operator, keyed by the columns that replace them."""
 
     aggregates: dict[Column, Call] = field(default_factory=dict)
     windows: dict[tuple[Expr, ...], dict[Column, Expr]] = field(default_factory=dict)
@@ -74,10 +74,10 @@ class Extracted:
 
 
 class ExpressionReader:
-    """Reads those of one text.
+    """An `ExpressionReader` parses the expressions of one exported query.
 
-    scope: the columns of each alias. mark: the result of the last mark join. extracted: what was taken out of the
-    expressions since it was last replaced.
+    `scope` has the columns of each alias, and `mark` the result of the last mark join. `extracted` accumulates
+    extracted calls until the caller replaces it.
     """
 
     def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
@@ -90,24 +90,24 @@ class ExpressionReader:
         self.extracted = Extracted()
 
     def read(self, span: Span) -> Expr:
-        """The expression in a span."""
+        """Parse the expression in a span."""
         return _combined(self._items(span), is_enclosed=False)
 
     def read_list(self, span: Span) -> tuple[Expr, ...]:
-        """The expressions in a list with commas."""
+        """Parse a comma-separated list of expressions."""
         return tuple(self.read(item) for item in self._tokens.split(span))
 
     def type_of(self, expression: Expr) -> str:
-        """Its type, for which DuckDB is asked if the text does not tell it."""
+        """Return an expression's type, asking DuckDB if the text does not show it."""
         return expression.type or self._environment.types(over_nulls(expression))[0]
 
     def function_name(self, token: str) -> str:
-        """How to call a built-in function: by its full name if a macro hides it."""
+        """Return a built-in function's name, qualified if a macro shadows it."""
         known = self._functions.get(unquoted(token))
         return f"{SYSTEM}.main.{token}" if known is not None and known.kind == "macro" else token
 
     def _items(self, span: Span) -> list[Item]:
-        """The operands of a span, and the tokens between them."""
+        """Split a span into operands and the tokens between them."""
         at, end = span
         items: list[Item] = []
         while at < end:
@@ -115,7 +115,7 @@ class ExpressionReader:
         return items
 
     def _next_item(self, at: int, items: list[Item]) -> int:
-        """Add what begins at an index to the items, and return the index behind it."""
+        """Append the item that starts at `at`, and return the next index."""
         tokens = self._tokens
         token, following = tokens[at], tokens[at + 1]
         if following == "." and token in self.scope:
@@ -195,7 +195,7 @@ class ExpressionReader:
         )
 
     def _call(self, at: int) -> tuple[Expr, int]:
-        """The call of the function whose name is at this index, and the index behind it."""
+        """Parse the call whose function name is at `at`, and return it with the next index."""
         tokens = self._tokens
         name, function = unquoted(tokens[at]), self.function_name(tokens[at])
         end, condition = tokens.behind(at + 1), None
@@ -247,7 +247,7 @@ class ExpressionReader:
         return column
 
     def _window(self, name: str, function: str, arguments: int, over: int) -> Column:
-        """arguments, over: the indexes of the parentheses."""
+        """Extract a window call and return its column. `arguments` and `over` index its opening parentheses."""
         tokens = self._tokens
         start, stop = tokens.inside(over)
         partition: tuple[Expr, ...] = ()
@@ -263,7 +263,7 @@ class ExpressionReader:
 
 
 def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
-    """Whether a function rejects some values of its arguments. For overflows, see `can_overflow`."""
+    """Return whether a function can reject its arguments. `can_overflow` covers overflows."""
     if name in _DIVISIONS:
         return bool(arguments[-1].columns)
     if _JSON_READERS.fullmatch(name):
@@ -272,7 +272,7 @@ def _can_fail(name: str, arguments: Sequence[Expr]) -> bool:
 
 
 def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:
-    """One expression of operands and the tokens between them. is_enclosed: they were in parentheses."""
+    """Combine operands and tokens into one expression. `is_enclosed` means that they were in parentheses."""
     operands = [item for item in items if not isinstance(item, str)]
     shape = " ".join(item if isinstance(item, str) else "_" for item in items)
     if shape == "_":
@@ -295,7 +295,7 @@ def _generic(items: Sequence[Item], *, is_enclosed: bool) -> Term:
 
 
 def _spaced(items: Sequence[Item]) -> list[Item]:
-    """The items with blanks between them."""
+    """Insert spaces between items."""
     pieces = list(items[:1])
     for _, item in pairwise(items):
         pieces += [item] if item == "," else [" ", item]

@@ -1,6 +1,6 @@
-"""Scalar expressions: DuckDB's own text, with the columns and the few operators that planning needs made explicit.
+"""Scalar expressions are DuckDB's own text, with only the columns and a few operators made explicit.
 
-Promises: an expression is written back as DuckDB exported it, so an unknown construct is never an obstacle.
+An expression is written back as DuckDB exported it, so an unknown construct never prevents planning.
 """
 
 from __future__ import annotations
@@ -13,24 +13,24 @@ from ...lazy import dataclass
 
 
 class Trait(IntFlag):
-    """What restricts where and how often an expression may be evaluated."""
+    """Traits restrict where and how often an expression may be evaluated."""
 
     NONE = 0
     VOLATILE = 1
     """Each evaluation may give another value."""
     PINNED = 2
-    """It needs the coordinator's session, as `nextval` does."""
+    """The expression needs the coordinator's session, as `nextval` does."""
     FALLIBLE = 4
-    """It fails on some values, which a subquery's filter may be there to exclude."""
+    """The expression fails on some values, which a subquery's filter may be there to exclude."""
     SWOLLEN = 8
-    """Substitution has made it large. Each further subquery that it enters could multiply its size."""
+    """Substitution has made the expression large, and pushing it into more subqueries could multiply its size."""
 
 
 @dataclass(frozen=True, eq=False)
 class Column:
-    """A column of a plan, identified by the object. number: unique within the plan.
+    """A `Column` of a plan is compared by identity, and its `number` is unique within the plan.
 
-    sample: for the state of an aggregate, whose type has no name, an expression of that type.
+    For an aggregate state, whose type has no name, `sample` is an expression of that type.
     """
 
     number: int
@@ -47,16 +47,16 @@ class Column:
 
     @property
     def columns(self) -> frozenset[Column]:
-        """Itself."""
+        """Return a set of just this column."""
         return frozenset((self,))
 
 
 @dataclass(frozen=True, slots=True)
 class Term:
-    """SQL text with subexpressions in it.
+    """A `Term` is SQL text with embedded subexpressions.
 
-    op: the operator, `CAST`, `literal`, a function's name, or empty if planning does not look inside. type: empty if
-    the text does not tell it. columns, traits: of the whole expression. size: its terms and columns.
+    `op` is an operator, `CAST`, `literal`, a function name, or empty if the term is opaque. `type` is empty if the text
+    does not show it. `columns` and `traits` cover the whole expression, and `size` counts its terms and columns.
     """
 
     op: str
@@ -69,7 +69,7 @@ class Term:
 
     @property
     def arguments(self) -> list[Expr]:
-        """The subexpressions, in the order of the text."""
+        """Return the subexpressions in text order."""
         return [piece for piece in self.pieces if not isinstance(piece, str)]
 
 
@@ -81,7 +81,7 @@ BOOLEAN = "BOOLEAN"
 
 _INTEGER = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
 _STRICT = frozenset({"CAST", "+", "-", "*", "/", "~~", "!~~", *COMPARISONS})
-"""Operators whose value is NULL if an argument is."""
+"""These operators return NULL if any argument is NULL."""
 _ARITHMETIC = frozenset({"+", "-", "*", "<<", "abs", "add", "subtract", "multiply", "factorial", "lcm"})
 _WIDTHS = (
     (re.compile(r"BOOLEAN|U?TINYINT"), 1),
@@ -93,23 +93,23 @@ _WIDTHS = (
 )
 _TEXT_BYTES = 20
 _MOST_GROWTH = 2000
-"""The terms that one substitution may add to an expression before it counts as swollen."""
+"""A substitution that adds more terms than this marks the expression as SWOLLEN."""
 
 
 class Columns:
-    """Makes the columns of one plan."""
+    """This factory creates the uniquely numbered columns of one plan."""
 
     def __init__(self) -> None:
         self._count = 0
 
     def new(self, name: str, sql_type: str, collation: str = "", sample: str = "") -> Column:
-        """Another one. name: any text that helps a reader of EXPLAIN."""
+        """Create a column. `name` is any text that helps a reader of EXPLAIN."""
         self._count += 1
         stem = re.sub(r"[^a-z0-9]+", "_", name.lower()).strip("_").lstrip("0123456789_")[:24] or "c"
         return Column(self._count, stem, sql_type, collation, sample)
 
     def like(self, expression: Expr) -> Column:
-        """Another one for the value of an expression whose type is known."""
+        """Create a column for the value of an expression whose type is known."""
         name = expression.name if isinstance(expression, Column) else expression.op
         return self.new(name, expression.type, expression.collation)
 
@@ -117,7 +117,7 @@ class Columns:
 def term(
     op: str, *pieces: str | Expr, sql_type: str = "", collation: str = "", traits: Trait = Trait.NONE
 ) -> Term:
-    """An expression of these pieces. traits: its own, beside those of its subexpressions."""
+    """Build a term from pieces. `traits` are added to those of its subexpressions."""
     columns: frozenset[Column] = frozenset()
     size = 1
     for piece in pieces:
@@ -131,7 +131,7 @@ def term(
 
 
 def _calls_error(piece: str | Expr) -> bool:
-    """DuckDB takes `error` for volatile, and refuses it in TRY."""
+    """Return whether a piece calls `error`, which DuckDB treats as volatile and rejects inside TRY."""
     return isinstance(piece, Term) and (piece.op == "error" or any(map(_calls_error, piece.pieces)))
 
 
@@ -139,33 +139,33 @@ TRUE = term("literal", "TRUE", sql_type=BOOLEAN)
 
 
 def separated(separator: str, expressions: Iterable[Expr]) -> list[str | Expr]:
-    """The pieces of a list."""
+    """Return the expressions with `separator` between them."""
     return [piece for expression in expressions for piece in (separator, expression)][1:]
 
 
 def compare(left: Expr, op: str, right: Expr) -> Term:
-    """A comparison."""
+    """Build the comparison `left op right`."""
     return term(op, "(", left, f" {op} ", right, ")", sql_type=BOOLEAN)
 
 
 def is_not_null(expression: Expr) -> Term:
-    """The test for a value."""
+    """Build `expression IS NOT NULL`."""
     return term(NOT_NULL, "(", expression, " IS NOT NULL)", sql_type=BOOLEAN)
 
 
 def connect(op: str, conditions: Iterable[Expr]) -> Expr:
-    """The AND or the OR of one condition or more."""
+    """Combine one or more conditions with AND or OR."""
     parts = list(dict.fromkeys(part for condition in conditions for part in operands(op, condition)))
     return parts[0] if len(parts) == 1 else term(op, "(", *separated(f" {op} ", parts), ")", sql_type=BOOLEAN)
 
 
 def operands(op: str, condition: Expr) -> list[Expr]:
-    """The operands of an AND or an OR; any other condition is its own operand."""
+    """Return the operands of an AND or OR. Any other condition is its own operand."""
     return condition.arguments if isinstance(condition, Term) and condition.op == op else [condition]
 
 
 def cast(expression: Expr, sql_type: str) -> Expr:
-    """The expression as a value of this type."""
+    """Cast an expression to a type, unless the cast is redundant."""
     is_literal = op_of(expression) == "literal"
     if expression.type == sql_type and not expression.collation and not is_literal:
         return expression
@@ -174,7 +174,7 @@ def cast(expression: Expr, sql_type: str) -> Expr:
 
 
 def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
-    """Whether it may parse a text, or take a number to a type that lacks some values."""
+    """Return whether a cast may parse text or narrow a number."""
     source = expression.type
     if source in ("VARCHAR", "JSON", ""):
         return sql_type != "VARCHAR" and (bool(source) or op_of(expression) not in _STRICT)
@@ -188,7 +188,7 @@ def _cast_can_fail(expression: Expr, sql_type: str) -> bool:
 
 
 def can_overflow(expression: Expr) -> bool:
-    """Whether it has arithmetic on columns that fails if the result is too large for its type."""
+    """Return whether an expression has arithmetic on columns that can raise an overflow error."""
     if isinstance(expression, Column) or not expression.columns:
         return False
     arguments = expression.arguments
@@ -199,22 +199,22 @@ def can_overflow(expression: Expr) -> bool:
 
 
 def op_of(expression: Expr) -> str:
-    """Its operator; empty for a column."""
+    """Return an expression's operator, or an empty string for a column."""
     return expression.op if isinstance(expression, Term) else ""
 
 
 def arguments_of(expression: Expr) -> list[Expr]:
-    """Its subexpressions; none for a column."""
+    """Return an expression's subexpressions. A column has none."""
     return expression.arguments if isinstance(expression, Term) else []
 
 
 def columns_of(expressions: Iterable[Expr]) -> frozenset[Column]:
-    """The columns that any of them reads."""
+    """Return all columns that the expressions read."""
     return frozenset(column for expression in expressions for column in expression.columns)
 
 
 def substitute(expression: Expr, values: Mapping[Column, Expr]) -> Expr:
-    """The expression with these values in the place of columns."""
+    """Replace columns in an expression with the given values."""
     if isinstance(expression, Column):
         return values.get(expression, expression)
     if not any(column in values for column in expression.columns):
@@ -231,19 +231,19 @@ def substitute(expression: Expr, values: Mapping[Column, Expr]) -> Expr:
 
 
 def sql_of(expression: Expr, name_of: Callable[[Column], str]) -> str:
-    """Its text, with each column as `name_of` calls it."""
+    """Render an expression as SQL, naming its columns with `name_of`."""
     if isinstance(expression, Column):
         return name_of(expression)
     return "".join(piece if isinstance(piece, str) else sql_of(piece, name_of) for piece in expression.pieces)
 
 
 def typed_null(column: Column) -> str:
-    """An expression with the type of a column."""
+    """Return a placeholder SQL expression with a column's type."""
     return column.sample or f"CAST(NULL AS {column.type})"
 
 
 def over_nulls(expression: Expr, template: str = "SELECT {} FROM {}") -> str:
-    """A query with the type of an expression, whose text does not depend on the names of its columns."""
+    """Return a query that evaluates an expression over typed NULLs, independent of its column names."""
     names: dict[Column, str] = {}
     text = sql_of(expression, lambda column: names.setdefault(column, f"__c{len(names)}"))
     row = ", ".join(f"{typed_null(column)} AS {name}" for column, name in names.items()) or "1"
@@ -251,7 +251,7 @@ def over_nulls(expression: Expr, template: str = "SELECT {} FROM {}") -> str:
 
 
 def uncast(expression: Expr) -> Expr:
-    """The expression without casts between integer types, which keep different values different."""
+    """Strip outer casts between integer types, which preserve distinctness."""
     while op_of(expression) == "CAST" and _INTEGER.fullmatch(expression.type):
         (inner,) = arguments_of(expression)
         if not _INTEGER.fullmatch(inner.type):
@@ -261,12 +261,12 @@ def uncast(expression: Expr) -> Expr:
 
 
 def is_key(expression: Expr) -> bool:
-    """Whether rows can be partitioned by it: values that compare as equal have the same hash."""
+    """Return whether an expression can be a partitioning key, for which equal values must hash equally."""
     return bool(expression.columns) and not expression.collation and not expression.traits & Trait.VOLATILE
 
 
 def rejects_nulls(condition: Expr, columns: frozenset[Column]) -> bool:
-    """Whether a condition is never true for a row in which all these columns are NULL."""
+    """Return whether a condition is never true when all these columns are NULL."""
     op, arguments = op_of(condition), arguments_of(condition)
     if op in ("AND", "OR"):
         return (any if op == "AND" else all)(rejects_nulls(one, columns) for one in arguments)
@@ -282,5 +282,5 @@ def _is_null_with(expression: Expr, columns: frozenset[Column]) -> bool:
 
 
 def width(sql_type: str) -> int:
-    """About how many bytes a value of this type takes in Arrow."""
+    """Estimate the bytes that a value of this type takes in Arrow."""
     return next((size for pattern, size in _WIDTHS if pattern.fullmatch(sql_type)), _TEXT_BYTES)

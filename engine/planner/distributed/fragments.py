@@ -1,4 +1,4 @@
-"""Cuts a distributed query at its exchanges into the fragments and moves of a `Plan`."""
+"""This module cuts a distributed query at its exchanges into the fragments and moves of a `Plan`."""
 
 from __future__ import annotations
 
@@ -43,16 +43,16 @@ from .writer import NO_COLUMN, Writer
 
 Places = tuple[int, ...]
 Consumer = Exchange | str | None
-"""What a fragment is known by: the exchange or the CTE that it gives its rows to, or None for the client."""
+"""A fragment is identified by its consumer: an exchange, a CTE's name, or None for the client."""
 
 
 def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
-    """The plan of a query whose exchanges are placed. estimator: for the sizes and hints that EXPLAIN shows."""
+    """Build the plan of a query whose exchanges are placed. `estimator` adds sizes and hints for EXPLAIN."""
     return _Cutter(query, environment, estimator).plan(catalog_version)
 
 
 def _within(top: Node) -> Iterator[Node]:
-    """The operators of the fragment with this top, the exchanges that it reads included."""
+    """Yield the operators of the fragment rooted at `top`, including the exchanges that it reads."""
     yield top
     if not isinstance(top, Exchange):
         for below in top.inputs:
@@ -109,7 +109,7 @@ class _Cutter:
         )
 
     def _inlined(self, fragment: Consumer) -> list[str]:
-        """The CTEs that are part of a fragment's text."""
+        """Return the CTEs that are defined inside a fragment's SQL."""
         return [
             name
             for name, readers in self._readers.items()
@@ -117,7 +117,7 @@ class _Cutter:
         ]
 
     def _nodes(self, fragment: Consumer) -> list[Node]:
-        """The operators of a fragment, inputs first."""
+        """Return a fragment's operators, inputs first."""
         if isinstance(fragment, Exchange):
             top = fragment.child
         else:
@@ -128,6 +128,7 @@ class _Cutter:
     def _written(
         self, fragment: Consumer, top: Node, columns: Sequence[Column], names: Sequence[str] | None = None
     ) -> tuple[list[Piece | FragmentSlot], Writer]:
+        """Render a fragment as SQL pieces, and return them with the writer that named its columns."""
         places, slots = self._places[fragment], list[Piece | FragmentSlot]()
 
         def name_of(node: Scan | Exchange | Reference) -> tuple[str, Sequence[Column]]:
@@ -184,6 +185,7 @@ class _Cutter:
         return MoveSlot(self._moves.setdefault((text, source.shards, places, destination), move))
 
     def _keep(self, name: str) -> Move:
+        """Create the move that materializes a CTE for several fragments."""
         source, _ = self._fragment(name, self._query.ctes[name], in_order(self._read[name]))
         reason = "several fragments read it"
         self._kept[name] = Move(
@@ -213,8 +215,7 @@ class _Cutter:
 
 
 def _is_exact(node: Node) -> bool:
-    """Return whether an operator gives the same rows whatever the order of its input, which a sum of floats does
-    not."""
+    """Return whether an operator's result is independent of input order, unlike a sum of floats."""
     is_distinct = isinstance(node, Aggregate) and not node.calls
     return node.is_deterministic and (
         is_distinct or isinstance(node, Scan | Filter | Extend | Join | Exchange)

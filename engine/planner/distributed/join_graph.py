@@ -1,4 +1,4 @@
-"""A tree of inner joins as a flat list of relations and conditions."""
+"""This module flattens a tree of inner joins into lists of relations and conditions."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .operators import Extend, Filter, Join, JoinKind, Node
 
 @dataclass(slots=True)
 class JoinGraph:
-    """aliases: columns that were other names of columns or constants; the conditions do not use them."""
+    """A `JoinGraph` is a flattened join tree. Its `aliases` of columns and constants are inlined in the conditions."""
 
     relations: list[Node] = field(default_factory=list)
     conditions: list[Expr] = field(default_factory=list)
@@ -20,12 +20,12 @@ class JoinGraph:
 
 
 def is_inner_join(node: Node) -> bool:
-    """Whether it is one that may be reordered with others."""
+    """Return whether a node is an inner join that may be reordered."""
     return isinstance(node, Join) and node.kind is JoinKind.INNER and not node.traits & Trait.VOLATILE
 
 
 def flatten(node: Node, is_exposed: Callable[[Node], bool] = lambda _: False) -> JoinGraph:
-    """The graph of the joins at the top of a plan. is_exposed: relations whose filters become conditions, too."""
+    """Flatten the joins at the top of a plan. Filters on `is_exposed` relations also become conditions."""
     graph = JoinGraph()
 
     def visit(node: Node, *, is_guarded: bool) -> None:
@@ -48,7 +48,7 @@ def flatten(node: Node, is_exposed: Callable[[Node], bool] = lambda _: False) ->
 
 
 def _core(node: Node) -> Node:
-    """What is below filters and aliases."""
+    """Return the operator below any filters and aliases."""
     while not node.traits:
         is_alias = isinstance(node, Extend) and all(
             isinstance(value, Column) or not value.columns for value in node.values.values()

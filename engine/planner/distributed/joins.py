@@ -1,7 +1,7 @@
-"""Plans joins: in which order they are made, and which input moves where.
+"""This module chooses the join order, and which input of each join is shuffled or broadcast.
 
-The order only decides what moves. DuckDB orders the joins between two exchanges again by itself, unless
-an optimization fence (`OFFSET 0`) stops it.
+The order only determines the exchanges. DuckDB reorders the joins between two exchanges itself, unless an optimization
+fence (`OFFSET 0`) stops it.
 """
 
 from __future__ import annotations
@@ -50,28 +50,28 @@ from .pruning import in_order
 from .pushdown import transparent_columns
 
 _SELECTIVE = 0.5
-"""A join that keeps less than this share of the rows is worth making before they move."""
+"""A join that keeps less than this fraction of the rows is worth running before an exchange."""
 _FENCED_SHARE = 0.1
 """A semi or anti join is fenced if its left input has less than this share of the right one's rows."""
 _REDUCED_BYTES = 4 * EXCHANGE_BYTES
-"""Less than this cannot gain from a reduction, which costs an exchange and a temporary table."""
+"""A smaller transfer cannot gain from a semi-join reduction, which costs an exchange and a temporary table."""
 _REFERENCE_PENALTY = 1 << 40
-"""Rows that every group has move only where nothing else can."""
+"""This penalty makes moving replicated rows the last resort."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Option:
-    """A way to make a join. cost: of the exchanges that it adds."""
+    """An `_Option` is one way to execute a join, with the cost of the exchanges that it adds."""
 
     placed: Placed
     cost: float
 
 
 class _Rank(NamedTuple):
-    """Orders the joins that can come next.
+    """A `_Rank` orders the candidates for the next join.
 
-    can_wait: it only adds columns, and costs nothing after all rows have moved. total: its cost, and the bytes that it
-    adds to later exchanges.
+    `can_wait` means that the join only adds columns, and is still free after all exchanges. `total` is its cost plus
+    the bytes that it adds to later exchanges.
     """
 
     can_wait: bool
@@ -80,7 +80,7 @@ class _Rank(NamedTuple):
 
 
 def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
-    """A join of any kind, and the inner joins that it forms a tree with."""
+    """Place a join of any kind. An inner join is placed together with its adjacent inner joins."""
     if is_inner_join(join):
         return place_inner_joins(planning, join, wanted)
     needed = join.needs(wanted)
@@ -96,9 +96,9 @@ def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Pla
 
 
 def _fenced(planning: Planning, placed: Placed) -> Placed:
-    """A semi or anti join with a large table stays above the joins that leave it few rows.
+    """Keep a semi or anti join with a large table above the joins that leave it few rows.
 
-    DuckDB takes such a join for selective and makes it first, with a hash table of the whole table.
+    DuckDB would assume that it is selective and run it first, with a hash table of the whole table.
     """
     join, estimator = placed.node, planning.estimator
     if not isinstance(join, Join) or join.kind not in (JoinKind.SEMI, JoinKind.ANTI):
@@ -114,7 +114,7 @@ def _fenced(planning: Planning, placed: Placed) -> Placed:
 def place_inner_joins(
     planning: Planning, join: Join, wanted: frozenset[Column], eager: Eager | None = None
 ) -> Placed:
-    """A tree of inner joins. eager: the aggregate above it, whose first phase may be put among them."""
+    """Place a tree of inner joins. `eager` is an aggregate above it, whose first phase may be pushed into it."""
     graph = flatten(join)
     aliases = {column: value for column, value in graph.aliases.items() if column in wanted}
     wanted |= columns_of(aliases.values())
@@ -134,7 +134,7 @@ def join_members(
     wanted: frozenset[Column],
     eager: Eager | None = None,
 ) -> Placed:
-    """The inner join of planned inputs."""
+    """Place the inner join of already placed inputs."""
     joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
     may_be_moved = any(isinstance(one, Exchange | Reference) for one in joined.node.walk())
     if may_be_moved and len(members) > 2 and not planning.needs_statistics:
@@ -143,10 +143,10 @@ def join_members(
 
 
 def _has_many_to_many(planning: Planning, members: Sequence[Placed], conditions: Sequence[Expr]) -> bool:
-    """Whether two members have equal columns, directly or through others, that are unique in neither.
+    """Return whether two inputs are equated, even transitively, on columns that are unique in neither.
 
-    Without statistics DuckDB takes every key for unique, and may begin with such a join: TPC-H query 5 then pairs each
-    customer with all suppliers of its nation.
+    Without statistics DuckDB assumes that every key is unique, and may start with such a join. TPC-H query 5 then pairs
+    each customer with all suppliers of its nation.
     """
     classes: list[set[Expr]] = []
     for condition in conditions:
@@ -167,7 +167,7 @@ def _has_many_to_many(planning: Planning, members: Sequence[Placed], conditions:
 
 
 def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[Placed, Placed, Join]]:
-    """The joins of two members that can come next: those with a condition, or else all."""
+    """Return the candidate pairs for the next join: those with a join condition or, failing that, all."""
     found = []
     for left, right in combinations(members, 2):
         both = left.node.columns | right.node.columns
@@ -177,7 +177,7 @@ def _pairs(members: Sequence[Placed], conditions: Sequence[Expr]) -> list[tuple[
 
 
 def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | None:
-    """All members joined where they are, which needs no estimate; None if rows have to move."""
+    """Join all inputs in place, which needs no estimates, or return None if an exchange is required."""
     while len(members) > 1:
         for left, right, join in _pairs(members, conditions):
             if (joined := _in_place(join, left, right)) is not None:
@@ -196,7 +196,7 @@ def _ordered(
     wanted: frozenset[Column],
     eager: Eager | None,
 ) -> Placed:
-    """All members joined, the cheapest pair first."""
+    """Join all inputs greedily, the cheapest pair first."""
     ranks: dict[tuple[Placed, Placed], _Rank] = {}
 
     def still_needed(join: Join) -> frozenset[Column]:
@@ -234,7 +234,7 @@ def _aligned(
     eager: Eager,
     best: Placed,
 ) -> Placed:
-    """The last join that moves rows, partitioned by the GROUP BY keys if that saves a larger shuffle after it."""
+    """Partition the last join that moves rows by the GROUP BY keys, if that saves a larger shuffle afterwards."""
     keys = [key for key in eager.common_keys if key.columns <= join.columns]
     if eager.is_applied or not keys or best.placement.keeps_together(keys):
         return best
@@ -268,7 +268,7 @@ def _rank(planning: Planning, join: Join, left: Placed, right: Placed, wanted: f
 def _with_reduction(
     planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> Placed:
-    """The cheapest join. If much of its right input moves, the keys of the left one may filter that first."""
+    """Return the cheapest join, with a semi-join reduction of its right input if that pays off."""
     plain = _cheapest(planning, join, left, right, wanted)
     keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
     moves = right.exchanges or (plain.cost and join.kind is not JoinKind.INNER)
@@ -297,7 +297,7 @@ def _mirrored(join: Join, left: Placed, right: Placed) -> Join:
 
 
 def _sunk(semi: Join) -> Node:
-    """A semi join, moved down its left input as far as a filter on the same columns could go."""
+    """Push a semi join down its left input, as far as a filter on the same columns could go."""
     node, used = semi.left, columns_of(semi.conditions) - semi.right.columns
 
     def into(below: Node, values: dict[Column, Expr] | None = None) -> Node:
@@ -360,7 +360,7 @@ def _added_cost(
 def _movements(
     planning: Planning, join: Join, left: Placed, right: Placed, needed: frozenset[Column]
 ) -> Iterator[tuple[Placed, Placed]]:
-    """The inputs of a join after each movement that may bring their matching rows together."""
+    """Yield a join's inputs after each broadcast, shuffle or gather that may co-locate matching rows."""
     keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
     flipped = [JoinKey(key.right, key.op, key.left) for key in keys]
     sent = _distinct(planning, right, needed) if join.kind.only_tests else right
@@ -391,7 +391,7 @@ def _movements(
 
 
 def _distinct(planning: Planning, placed: Placed, needed: frozenset[Column]) -> Placed:
-    """The input of a join that only tests for matches, without duplicates if it has many."""
+    """Deduplicate the right input of a semi, anti or mark join if it has many duplicates."""
     keys = in_order(needed & placed.node.columns)
     if not keys or any(key.collation for key in keys) or placed.placement.kind is Kind.REPLICATED:
         return placed
@@ -401,7 +401,7 @@ def _distinct(planning: Planning, placed: Placed, needed: frozenset[Column]) -> 
 
 
 def _partners(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, list[Expr]] | None:
-    """The scheme of a join's left input, and the right input's values of its keys; None if it is not joined by them."""
+    """Return the left input's partitioning scheme and the matching right keys, or None unless all are joined."""
     if (scheme := placement.scheme) is None:
         return None
     found = [
@@ -412,7 +412,7 @@ def _partners(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, li
 
 
 def _in_place(join: Join, left: Placed, right: Placed) -> Placed | None:
-    """The join without an exchange; None if matching rows may be at different places."""
+    """Place a join without an exchange, or return None if matching rows may be at different locations."""
     one, other = left.placement, right.placement
     if one.is_partitioned and other.is_partitioned:
         placement = _co_partitioned(join, one, other)
@@ -447,7 +447,8 @@ def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement 
         for ours, theirs in zip(left.keys, right.keys, strict=True)
     ):
         return None
-    if not join.kind.is_left_driven:  # Unmatched rows have NULL in the keys of the other input, at any place.
+    # Unmatched rows, with NULL in the other input's keys, can be at any location.
+    if not join.kind.is_left_driven:
         active = tuple(sorted({*left.active, *right.active}))
         return Placement(Kind.PARTITIONED, left.places, active)
     if join.kind in (JoinKind.INNER, JoinKind.SEMI):

@@ -1,7 +1,7 @@
-"""The operators of a plan, as immutable values.
+"""This module defines the immutable relational operators of a distributed plan.
 
-An operator passes on the columns of its inputs under their identity, unless it says otherwise. Nothing projects columns
-away: who reads a plan asks for those that it needs.
+Unless stated otherwise, an operator passes its input columns through with the same identity. There is no projection
+operator: each consumer requests the columns that it needs.
 """
 
 from __future__ import annotations
@@ -35,53 +35,53 @@ class UnsupportedError(Exception):
 
 
 class Node:
-    """An operator with its inputs."""
+    """A `Node` is an operator with its inputs."""
 
     @property
     def inputs(self) -> tuple[Node, ...]:
-        """The operators that it reads."""
+        """Return the input operators."""
         return ()
 
     def with_inputs(self, inputs: Sequence[Node]) -> Node:
-        """The same operator over others."""
+        """Return the same operator over different inputs."""
         del inputs
         return self
 
     @property
     def expressions(self) -> Iterable[Expr]:
-        """All that it evaluates."""
+        """Return all expressions that the operator evaluates."""
         return ()
 
     @property
     def made(self) -> Iterable[Column]:
-        """The columns that it adds."""
+        """Return the columns that the operator adds."""
         return ()
 
     @cached_property
     def columns(self) -> frozenset[Column]:
-        """The columns of its rows."""
+        """Return the operator's output columns."""
         return frozenset(self.made).union(*(one.columns for one in self.inputs))
 
     @cached_property
     def traits(self) -> Trait:
-        """Those of its own expressions."""
+        """Return the combined traits of the operator's own expressions."""
         return reduce(Trait.__or__, (one.traits for one in self.expressions if one.traits), Trait.NONE)
 
     @property
     def is_deterministic(self) -> bool:
-        """Whether it makes the same rows of the same input, in whatever order that comes."""
+        """Return whether the same input rows, in any order, always give the same output."""
         return not self.traits & Trait.VOLATILE and not isinstance(self, Window | Distinct | Limit | Clause)
 
     def needs(self, wanted: frozenset[Column]) -> frozenset[Column]:
-        """The columns that it reads of its inputs to give the wanted ones, among others."""
+        """Return a superset of the input columns required to produce `wanted`."""
         return wanted | columns_of(self.expressions)
 
     def mapped(self, change: Callable[[Node], Node]) -> Node:
-        """The same operator over what `change` makes of each input."""
+        """Return the same operator with `change` applied to each input."""
         return self.with_inputs([change(one) for one in self.inputs])
 
     def walk(self) -> Iterator[Node]:
-        """Itself and all operators below it."""
+        """Yield this operator and all its descendants."""
         waiting = [self]
         while waiting:
             node = waiting.pop()
@@ -91,7 +91,7 @@ class Node:
 
 @dataclass(frozen=True, eq=False)
 class Scan(Node):
-    """A table of the catalog. names: of the columns in the table. route: the shards that it reads, once planned."""
+    """A `Scan` reads a catalog table. `names` are the table's column names, and planning sets `route`."""
 
     table: Table
     names: Mapping[Column, str]
@@ -103,17 +103,20 @@ class Scan(Node):
 
 
 class Site(StrEnum):
-    """Where a source has its rows."""
+    """A `Site` says where a source can be evaluated."""
 
     ANYWHERE = "anywhere"
     COORDINATOR = "coordinator"
     RECURSION = "recursion"
-    """It is the working table of the recursive CTE around it."""
+    """The source is the working table of the enclosing recursive CTE."""
 
 
 @dataclass(frozen=True, eq=False)
 class Source(Node):
-    """Any other relation: VALUES, a table function, a temporary table. rows: None if DuckDB has to be asked."""
+    """A `Source` reads a non-catalog relation, such as VALUES, a table function or a temporary table.
+
+    `rows` is None if the row count must come from DuckDB.
+    """
 
     relation: Term
     outputs: tuple[Column, ...]
@@ -131,7 +134,7 @@ class Source(Node):
 
 @dataclass(frozen=True, eq=False)
 class Reference(Node):
-    """The rows of a CTE. outputs: for each of its own columns, that of the CTE."""
+    """A `Reference` reads a CTE. `outputs` maps its own columns to the CTE's."""
 
     name: str
     outputs: Mapping[Column, Column]
@@ -143,7 +146,7 @@ class Reference(Node):
 
 @dataclass(frozen=True, eq=False)
 class Unary(Node):
-    """An operator with one input."""
+    """A `Unary` operator has one input."""
 
     child: Node
 
@@ -157,7 +160,7 @@ class Unary(Node):
 
 @dataclass(frozen=True, eq=False)
 class Filter(Unary):
-    """The rows for which all conditions hold."""
+    """A `Filter` keeps the rows that satisfy all conditions."""
 
     conditions: tuple[Expr, ...]
 
@@ -168,7 +171,7 @@ class Filter(Unary):
 
 @dataclass(frozen=True, eq=False)
 class Computing(Unary):
-    """An operator that adds a column for each of its values."""
+    """This is the base of operators that add one column for each of their `values`."""
 
     values: Mapping[Column, Expr]
 
@@ -182,23 +185,23 @@ class Computing(Unary):
 
 
 class Extend(Computing):
-    """Scalar values. Without any it marks where a subquery ends."""
+    """An `Extend` adds scalar columns. Without any, it marks a subquery boundary."""
 
 
 class Unnest(Computing):
-    """Calls of `unnest`, which multiply the rows."""
+    """An `Unnest` evaluates `unnest` calls, which multiply the rows."""
 
 
 @dataclass(frozen=True, eq=False)
 class Window(Computing):
-    """Window functions with one PARTITION BY."""
+    """A `Window` evaluates window functions that share one PARTITION BY."""
 
     partition: tuple[Expr, ...]
 
 
 @dataclass(frozen=True, eq=False)
 class Lateral(Unary):
-    """Each row with the rows that a table function gives for it."""
+    """A `Lateral` joins each row with the rows that a table function returns for it."""
 
     call: Term
     outputs: tuple[Column, ...]
@@ -214,7 +217,7 @@ class Lateral(Unary):
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A call of an aggregate function. function: its name as SQL. suffix: EXPORT_STATE, or nothing."""
+    """A `Call` is an aggregate call. `function` is its SQL name, and `suffix` is EXPORT_STATE or empty."""
 
     name: str
     function: str
@@ -226,7 +229,7 @@ class Call:
 
     @property
     def expression(self) -> Term:
-        """Its text."""
+        """Return the call as a term."""
         order = [" ORDER BY ", *separated(", ", self.order)] if self.order else []
         condition: list[str | Expr] = (
             [] if self.condition is None else [" FILTER (WHERE ", self.condition, ")"]
@@ -239,7 +242,7 @@ class Call:
 
 @dataclass(frozen=True, eq=False)
 class Aggregate(Unary):
-    """GROUP BY. sets: the grouping sets, if it has some. is_partial: each place aggregates the rows that it has."""
+    """An `Aggregate` is a GROUP BY with optional grouping `sets`. If partial, it runs per location."""
 
     keys: tuple[Column, ...]
     calls: Mapping[Column, Call]
@@ -269,13 +272,13 @@ class Aggregate(Unary):
 
     @property
     def common_keys(self) -> tuple[Column, ...]:
-        """The keys that are in every grouping set."""
+        """Return the keys that are in every grouping set."""
         return tuple(key for key in self.keys if all(key in one for one in self.sets))
 
 
 @dataclass(frozen=True, eq=False)
 class Distinct(Unary):
-    """DISTINCT ON: of the rows with equal keys, the first in this order."""
+    """A `Distinct` is DISTINCT ON: it keeps the first row in `order` for each key."""
 
     keys: tuple[Expr, ...]
     order: tuple[Expr, ...]
@@ -287,7 +290,7 @@ class Distinct(Unary):
 
 @dataclass(frozen=True, eq=False)
 class Sort(Unary):
-    """ORDER BY. order: each key with its direction."""
+    """A `Sort` is an ORDER BY. Each entry of `order` includes its direction."""
 
     order: tuple[Expr, ...]
 
@@ -298,7 +301,7 @@ class Sort(Unary):
 
 @dataclass(frozen=True, eq=False)
 class Limit(Unary):
-    """LIMIT and OFFSET."""
+    """A `Limit` applies LIMIT and OFFSET."""
 
     count: int
     offset: int = 0
@@ -306,7 +309,7 @@ class Limit(Unary):
 
 @dataclass(frozen=True, eq=False)
 class Clause(Unary):
-    """A sample, or a limit that is no number. is_local: it decides on each row without the others."""
+    """A `Clause` is a sample or a non-numeric limit. `is_local` means that it treats each row independently."""
 
     text: str
     is_local: bool = False
@@ -314,9 +317,9 @@ class Clause(Unary):
 
 @dataclass(frozen=True, eq=False)
 class Exchange(Unary):
-    """The rows of its input, moved from the places `sources` to the places that read them.
+    """An `Exchange` sends its input from the locations in `sources` to those of its consumer.
 
-    outputs: the columns that move. destination: for a shuffle, the place of a row.
+    `outputs` are the transferred columns. For a shuffle, `destination` computes each row's location.
     """
 
     kind: MoveKind
@@ -331,7 +334,7 @@ class Exchange(Unary):
 
 
 class JoinKind(StrEnum):
-    """Its keywords. A right join is read as a left one."""
+    """Each join kind's value is its SQL keywords. A right join is represented as a left join."""
 
     INNER = "INNER JOIN"
     LEFT = "LEFT JOIN"
@@ -346,18 +349,18 @@ class JoinKind(StrEnum):
 
     @property
     def is_left_driven(self) -> bool:
-        """Whether what it makes of a row of its left input does not depend on the other rows of that input."""
+        """Return whether the join processes each left row independently of the other left rows."""
         return self not in (JoinKind.FULL, JoinKind.POSITIONAL)
 
     @property
     def only_tests(self) -> bool:
-        """Whether it only asks if a row has a match."""
+        """Return whether the join only tests for the existence of a match."""
         return self in (JoinKind.SEMI, JoinKind.ANTI, JoinKind.MARK)
 
 
 @dataclass(frozen=True, slots=True)
 class JoinKey:
-    """An equality between the inputs of a join. op: `=` or IS NOT DISTINCT FROM."""
+    """A `JoinKey` is an equality between a join's inputs. `op` is `=` or IS NOT DISTINCT FROM."""
 
     left: Expr
     op: str
@@ -366,10 +369,11 @@ class JoinKey:
 
 @dataclass(frozen=True, eq=False)
 class Join(Node):
-    """A join. mark: the result of a mark join. is_reduction: the planner has added it to move fewer rows.
+    """A `Join` combines two inputs.
 
-    is_sunk: it is a semi join that was moved down its left input already. is_fenced: that input is behind an
-    optimization fence, so that DuckDB cannot push the join into it.
+    `mark` is a mark join's result column. `is_reduction` marks a semi-join reduction that the planner added, and
+    `is_sunk` a semi join that was already pushed down. `is_fenced` puts an optimization fence on the left input, so
+    that DuckDB cannot push the join into it.
     """
 
     kind: JoinKind
@@ -404,9 +408,9 @@ class Join(Node):
 
     @cached_property
     def keys(self) -> tuple[JoinKey, ...]:
-        """The equalities without which a pair of rows does not matter.
+        """Return the equalities that a pair of rows must satisfy to affect the result.
 
-        The result of IN is NULL if any row of the subquery is, so `=` is none of these in a mark join.
+        A mark join's `=` does not qualify, because any NULL in the subquery can make the result of IN NULL.
         """
         found = (join_key(one, self.left.columns, self.right.columns) for one in self.conditions)
         return tuple(key for key in found if key and (self.kind is not JoinKind.MARK or key.op != EQUAL))
@@ -414,9 +418,9 @@ class Join(Node):
 
 @dataclass(frozen=True, eq=False)
 class SetOperation(Node):
-    """UNION ALL, or another operation. branches: each input with its columns in the order of `outputs`.
+    """A `SetOperation` combines `branches`, each an input with its columns in the order of `outputs`.
 
-    recursion: for a recursive CTE, its head up to the opening parenthesis; `name`: what that calls the CTE.
+    For a recursive CTE, `recursion` is its SQL up to the opening parenthesis, and `name` is its name there.
     """
 
     operation: str
@@ -427,7 +431,7 @@ class SetOperation(Node):
 
     @property
     def is_union_all(self) -> bool:
-        """Whether it only concatenates its inputs."""
+        """Return whether the operation only concatenates its inputs."""
         return self.operation == UNION_ALL and not self.recursion
 
     @property
@@ -451,7 +455,7 @@ UNION_ALL = "UNION ALL"
 
 @dataclass(frozen=True, slots=True)
 class Query:
-    """A whole query. names: of its outputs. ctes: by name; each reads only those before it."""
+    """A `Query` is a whole operator tree with its output `names`. Each of its `ctes` reads only earlier ones."""
 
     root: Node
     outputs: tuple[Column, ...]
@@ -459,19 +463,19 @@ class Query:
     ctes: Mapping[str, Node]
 
     def walk(self) -> Iterator[Node]:
-        """All its operators."""
+        """Yield all operators, including those of the CTEs."""
         for top in (self.root, *self.ctes.values()):
             yield from top.walk()
 
 
 def filtered(node: Node, conditions: Iterable[Expr]) -> Node:
-    """The node under a filter, if there are conditions."""
+    """Wrap a node in a filter, unless there are no conditions."""
     unique = tuple(dict.fromkeys(conditions))
     return Filter(node, unique) if unique else node
 
 
 def join_key(condition: Expr, left: frozenset[Column], right: frozenset[Column]) -> JoinKey | None:
-    """The condition as an equality between two sets of columns; None if it is none."""
+    """Return a condition as an equality between two column sets, or None if it is not one."""
     op = op_of(condition)
     if op not in (EQUAL, NOT_DISTINCT) or condition.traits & Trait.VOLATILE:
         return None

@@ -1,7 +1,7 @@
-"""Where the rows of an operator are, and the exchanges that bring them elsewhere.
+"""This module describes where an operator's rows are, and builds the exchanges that move them.
 
-A *place* is a replication group, or the coordinator. An exchange does not name its destinations: its rows go to the
-places at which the operators above it are evaluated in the end.
+A *place*, or location, is a replication group or the coordinator. An exchange does not name its destinations: its rows
+go to wherever the operators above it are finally evaluated.
 """
 
 from __future__ import annotations
@@ -34,20 +34,20 @@ from .pruning import in_order
 
 COORDINATOR = -1
 THIS_PLACE = "\0place\0"
-"""Stands in SQL for the number of the place that evaluates it."""
+"""This SQL placeholder stands for the number of the location that evaluates it."""
 
 EXCHANGE_BYTES = 500_000
 """The round trips of an exchange take about as long as moving this many bytes."""
 LARGE_BYTES = 2 << 20
-"""More than this is worth a shuffle, so that the groups work on it in parallel."""
+"""Larger inputs are shuffled, so that the groups process them in parallel."""
 LARGE_FINAL_BYTES = 16 << 20
-"""The same where the rows would otherwise stream to the coordinator, which saves a step."""
+"""This higher threshold applies if the rows could instead stream to the coordinator, which saves a step."""
 _VALUES_PER_PLACE = 200
-"""A key with this many distinct values for each place is taken to spread rows evenly."""
+"""A key with this many distinct values per location is assumed to spread rows evenly."""
 
 
 class Kind(Enum):
-    """How the rows are spread over the places."""
+    """These are the ways in which rows can be distributed over locations."""
 
     PARTITIONED = "each row is at one of the places"
     REPLICATED = "each of the places computes all rows, and the same ones"
@@ -56,23 +56,23 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Scheme:
-    """A function from keys to places: that of a table, or else a hash."""
+    """A `Scheme` maps keys to locations, by a table's sharding strategy or otherwise by a hash."""
 
     places: tuple[int, ...]
     table: Table | None = None
 
     def matches(self, other: Scheme) -> bool:
-        """Whether both put equal keys at the same place."""
+        """Return whether two schemes send equal keys to the same location."""
         if self.table is None or other.table is None:
             return self.table is other.table and self.places == other.places
         return self.table is other.table or colocated(self.table, other.table)
 
     def normal(self, key: Expr) -> Expr:
-        """A key as it is compared with others. A table places integers by their value, a hash by their type too."""
+        """Normalize a key for comparison. A table places integers by value, whereas a hash also depends on type."""
         return key if self.table is None else uncast(key)
 
     def destination(self, keys: Sequence[Expr]) -> Expr:
-        """The place of the row with these keys."""
+        """Return the expression that computes a row's location from its keys."""
         if self.table is None:
             # Hashed twice: DuckDB partitions its hash tables by the first hash, whose bits must stay uniform.
             pieces = [
@@ -94,10 +94,10 @@ class Scheme:
 
 @dataclass(frozen=True, slots=True)
 class Placement:
-    """Where an operator can be evaluated without moving rows.
+    """A `Placement` says where an operator can be evaluated without moving rows.
 
-    active: of the places of a partitioned one, those that may have rows. keys: for each key of its scheme, the
-    expressions that have its value. is_fixed: its rows cannot be moved.
+    If it is partitioned, `active` lists the locations that may have rows. `keys` has the equivalent expressions for
+    each key of the scheme. `is_fixed` means that the rows cannot be moved.
     """
 
     kind: Kind
@@ -109,11 +109,11 @@ class Placement:
 
     @property
     def is_partitioned(self) -> bool:
-        """Whether no place has all rows."""
+        """Return whether the rows are split among the locations."""
         return self.kind is Kind.PARTITIONED
 
     def keeps_together(self, expressions: Iterable[Expr]) -> bool:
-        """Whether rows with equal values of these expressions are at the same place."""
+        """Return whether rows with equal values of these expressions are at the same location."""
         known = {uncast(one) for one in expressions if is_key(one)}
         return not self.is_partitioned or (
             bool(self.keys)
@@ -121,14 +121,14 @@ class Placement:
         )
 
     def with_equal(self, pairs: Iterable[tuple[Expr, Expr]]) -> Placement:
-        """The same, where the second expression of each pair has the value of the first."""
+        """Return the placement with the second expression of each pair recorded as equal to the first."""
         if self.scheme is None:
             return self
         normal = [(self.scheme.normal(a), self.scheme.normal(b)) for a, b in pairs if is_key(a) and is_key(b)]
         return replace(self, keys=tuple(same | {b for a, b in normal if a in same} for same in self.keys))
 
     def renamed(self, names: Mapping[Column, Column]) -> Placement:
-        """The same for an operator that has only these columns, under other names."""
+        """Return the placement after keeping and renaming only the columns in `names`."""
         keys = tuple(
             frozenset(substitute(key, names) for key in same if key.columns <= names.keys())
             for same in self.keys
@@ -136,13 +136,13 @@ class Placement:
         return replace(self, keys=keys) if all(keys) else replace(self, scheme=None, keys=())
 
     def once(self) -> Placement:
-        """The same for an operator whose copies might differ."""
+        """Turn a replicated placement into a single one, for an operator whose copies might differ."""
         return replace(self, kind=Kind.SINGLE) if self.kind is Kind.REPLICATED else self
 
 
 @dataclass(frozen=True, eq=False)
 class Placed:
-    """An operator with all the exchanges below it. logical: the same without them, if it can be planned again."""
+    """`Placed` is an operator tree with its exchanges. `logical` is the tree without them, if it can be replanned."""
 
     node: Node
     placement: Placement
@@ -150,31 +150,31 @@ class Placed:
 
     @cached_property
     def exchanges(self) -> list[Exchange]:
-        """Those below it, but for those of CTEs."""
+        """Return the exchanges in the tree, except those inside CTEs."""
         return [one for one in self.node.walk() if isinstance(one, Exchange)]
 
     @property
     def can_move(self) -> bool:
-        """Whether it can be the input of an exchange. The coordinator receives rows only after it has sent all."""
+        """Return whether this can feed an exchange. The coordinator receives rows only after sending all its own."""
         placement = self.placement
         return not placement.is_fixed and not (placement.places == (COORDINATOR,) and self.exchanges)
 
     def under(self, operator: Node) -> Placed:
-        """An operator with this as its input, at the same places."""
+        """Put `operator` on top of this tree, with the same placement."""
         return Placed(operator.with_inputs([self.node]), self.placement)
 
     def extended(self, values: Mapping[Column, Expr]) -> Placed:
-        """The same with more columns."""
+        """Return this tree with additional computed columns."""
         placement = self.placement.with_equal((value, column) for column, value in values.items())
         return Placed(Extend(self.node, values), placement)
 
 
 @dataclass(slots=True)
 class Planning:
-    """What planning one query needs.
+    """This holds the shared state for planning one query.
 
-    place: plans an operator for the wanted columns. ctes: all, as they are estimated. shared: those that are planned,
-    each behind those that it reads. needs_statistics: as in `Plan`.
+    `place` places an operator for the wanted columns. `ctes` has all CTEs, for estimation, and `shared` the placed ones
+    in dependency order. `needs_statistics` is as in `Plan`.
     """
 
     environment: Environment
@@ -194,21 +194,24 @@ class Planning:
 
     @property
     def groups(self) -> tuple[int, ...]:
-        """The places but for the coordinator."""
+        """Return all locations except the coordinator."""
         return tuple(range(self.environment.group_count))
 
     @property
     def everywhere(self) -> tuple[int, ...]:
-        """All places."""
+        """Return all locations, including the coordinator."""
         return (*self.groups, COORDINATOR)
 
     def is_large(self, node: Node, wanted: Iterable[Column], *, is_final: bool) -> bool:
-        """Whether these columns of an operator are too much for one place. is_final: no join follows."""
+        """Return whether an operator's wanted columns are too large for one location.
+
+        `is_final` means that no join follows.
+        """
         most = LARGE_FINAL_BYTES if is_final else LARGE_BYTES
         return all(one.bytes(node, wanted) > most for one in (self._bounds, self.estimator))
 
     def cost(self, exchanges: Iterable[Exchange]) -> float:
-        """The bytes that these exchanges move, and as many as their round trips are worth."""
+        """Return the cost of exchanges in bytes, including a fixed charge for their round trips."""
         return sum(
             EXCHANGE_BYTES
             + self.estimator.bytes(one.child, one.outputs) * (len(self.groups) if one.kind.copies else 1)
@@ -216,20 +219,20 @@ class Planning:
         )
 
     def gather(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
-        """All rows at one place."""
+        """Gather all rows at one location."""
         node = exchange(placed, MoveKind.GATHER, wanted, reason)
         return Placed(node, Placement(Kind.SINGLE, self.everywhere))
 
     def broadcast(
         self, placed: Placed, wanted: frozenset[Column], reason: str, kind: MoveKind = MoveKind.BROADCAST
     ) -> Placed:
-        """All rows at every place that reads them."""
+        """Send all rows to every location that reads them."""
         return Placed(exchange(placed, kind, wanted, reason), Placement(Kind.REPLICATED, self.everywhere))
 
     def shuffle(
         self, placed: Placed, scheme: Scheme, keys: Sequence[Expr], wanted: frozenset[Column], reason: str
     ) -> Placed:
-        """Each row at the place of its keys. Rows that all these places have are filtered, not moved."""
+        """Partition rows by `keys`. Rows already replicated at all destinations are filtered instead of moved."""
         destination, before = scheme.destination(keys), placed.placement
         node: Node
         if before.kind is Kind.REPLICATED and set(before.places) >= set(scheme.places):
@@ -242,7 +245,10 @@ class Planning:
     def together(
         self, placed: Placed, keys: Iterable[Expr], wanted: frozenset[Column], reason: str, *, is_final: bool
     ) -> Placed:
-        """Rows with equal keys at one place: many are shuffled, few are gathered. Many never go to the coordinator."""
+        """Co-locate rows with equal keys.
+
+        Small inputs are broadcast; large ones are shuffled or gathered at a group.
+        """
         if placed.placement.keeps_together(keys):
             return placed
         if not self.is_large(placed.node, wanted, is_final=is_final):
@@ -258,7 +264,7 @@ class Planning:
         return Placed(self.gather(placed, wanted, reason).node, Placement(Kind.SINGLE, self.groups))
 
     def at_coordinator(self, placed: Placed, wanted: frozenset[Column], reason: str) -> Placed:
-        """All rows at the coordinator."""
+        """Bring all rows to the coordinator."""
         if COORDINATOR not in placed.placement.places:
             placed = self.gather(placed, wanted, reason)
         return Placed(placed.node, replace(placed.placement, kind=Kind.SINGLE, places=(COORDINATOR,)))
@@ -276,7 +282,7 @@ class Planning:
         self.shared[name] = Placed(placed.node, placement)
 
     def repeatable(self, placed: Placed, wanted: frozenset[Column]) -> Placed:
-        """The same rows for several readers: as they are if computing them again moves nothing, or else as a CTE."""
+        """Prepare rows for several consumers: unchanged if recomputing them moves nothing, otherwise as a CTE."""
         if all(map(_is_repeatable, placed.node.walk())):
             return placed
         name = f"cte_{self.columns.new('', '').number}"
@@ -284,13 +290,13 @@ class Planning:
         return self.read(Reference(name, {one: one for one in in_order(wanted & placed.node.columns)}))
 
     def read(self, reference: Reference) -> Placed:
-        """A reference to a CTE that is shared."""
+        """Place a reference to a shared CTE."""
         names = {own: column for column, own in reference.outputs.items()}
         return Placed(reference, self.shared[reference.name].placement.renamed(names))
 
 
 def at_own_place(node: Node, destination: Expr) -> Node:
-    """Of rows that all places have, those that belong to the place that evaluates this."""
+    """Filter replicated rows down to those whose destination is the evaluating location."""
     return Filter(node, (compare(destination, EQUAL, term("literal", THIS_PLACE)),))
 
 
@@ -301,7 +307,7 @@ def _is_repeatable(node: Node) -> bool:
 def exchange(
     placed: Placed, kind: MoveKind, wanted: frozenset[Column], reason: str, destination: Expr | None = None
 ) -> Exchange:
-    """An exchange of the wanted columns. Raises UnsupportedError if the rows cannot move."""
+    """Build an exchange of the wanted columns. Raises UnsupportedError if the rows cannot move."""
     if not placed.can_move:
         raise UnsupportedError("the query needs rows at a group that only the coordinator can compute")
     placement = placed.placement

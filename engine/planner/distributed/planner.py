@@ -1,4 +1,4 @@
-"""From DuckDB's bound plan of a query to fragments for the groups and a merge for the coordinator."""
+"""This module turns DuckDB's bound plan into fragments for the groups and merge SQL for the coordinator."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from .reader import read_query
 
 
 def plan_bound(sql: str, parameters: Parameters, exchanges: Exchanges, catalog_version: int) -> Plan:
-    """Have DuckDB bind a query, and distribute its plan. Raises UnsupportedError."""
+    """Bind a query in DuckDB and distribute its plan. Raises UnsupportedError."""
     environment, columns = exchanges.environment, Columns()
     exported = environment.export(sql, parameters)
     try:

@@ -1,4 +1,4 @@
-"""Removes what no result depends on: columns, computed values, CTEs and orders."""
+"""This module removes the columns, computed values, CTEs and sorts that the result does not depend on."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from .operators import (
 
 
 def prune(query: Query) -> Query:
-    """The query with only what it needs."""
+    """Return the query without its unused parts."""
     wanted: dict[str, frozenset[Column]] = {}
     root = _pruned(query.root, frozenset(query.outputs), wanted, is_ordered=True)
     ctes: dict[str, Node] = {}
@@ -35,14 +35,14 @@ def prune(query: Query) -> Query:
 
 
 def in_order(columns: Iterable[Column]) -> tuple[Column, ...]:
-    """The columns in the order in which they were made."""
+    """Sort columns in creation order."""
     return tuple(sorted(columns, key=hash))
 
 
 def _pruned(
     node: Node, wanted: frozenset[Column], of_ctes: dict[str, frozenset[Column]], *, is_ordered: bool
 ) -> Node:
-    """of_ctes: collects the columns that are read of each CTE. is_ordered: whether the order of the rows matters."""
+    """Prune a subtree. `of_ctes` collects each CTE's used columns, and `is_ordered` means that row order matters."""
     node = _narrowed(node, wanted)
     is_idle = (
         (isinstance(node, Sort) and not is_ordered)
@@ -58,7 +58,7 @@ def _pruned(
 
 
 def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:
-    """The operator without the outputs that are not wanted."""
+    """Remove an operator's unwanted outputs."""
     match node:
         case Scan():
             return replace(node, names={one: name for one, name in node.names.items() if one in wanted})
@@ -78,7 +78,7 @@ def _narrowed(node: Node, wanted: frozenset[Column]) -> Node:
 
 
 def _depends_on_order(node: Node, *, is_ordered: bool) -> bool:
-    """Whether the order of an operator's input matters."""
+    """Return whether the order of an operator's input matters."""
     match node:
         case Join():
             return node.kind is JoinKind.POSITIONAL

@@ -1,9 +1,10 @@
-"""Moves every filter as close to the tables as it can go, so that rejected rows never move.
+"""This module pushes filters as close to the scans as possible, so that rejected rows never move.
 
-It also adds the conditions that others imply, and simplifies joins whose results are filtered: a mark join becomes a
-semi or anti join, an outer join an inner one.
-Promises: volatile conditions stay where they are. One that can fail does not enter a subquery, nor pass a join,
-which may be all that DuckDB's export shows of a subquery. A form of it that cannot fail goes on instead.
+It also derives implied conditions, and simplifies filtered joins: a mark join becomes a semi or anti join, and an outer
+join an inner join.
+
+Volatile conditions are never moved. A condition that can fail is not pushed into a subquery or below a join, which may
+be all that DuckDB's export shows of a subquery. A variant that cannot fail is pushed instead.
 """
 
 from __future__ import annotations
@@ -56,7 +57,7 @@ _MOST_DISJUNCTS = 64
 
 
 def push_filters(query: Query) -> Query:
-    """The query with its filters pushed down. A CTE keeps the rows that any of its readers wants."""
+    """Push down a query's filters. A CTE keeps the rows that any of its readers needs."""
     pushdown = _Pushdown()
     root = pushdown.push(query.root, ())
     ctes: dict[str, Node] = {}
@@ -68,7 +69,7 @@ def push_filters(query: Query) -> Query:
 
 
 def transparent_columns(node: Unary) -> frozenset[Column] | None:
-    """The columns by which the input of an operator may be filtered in the place of its output; None for no such."""
+    """Return the columns on which a filter may be pushed through an operator, or None if there are none."""
     match node:
         case Aggregate():
             keys: Sequence[Expr] = node.common_keys
@@ -86,10 +87,10 @@ def transparent_columns(node: Unary) -> frozenset[Column] | None:
 class _Pushdown:
     def __init__(self) -> None:
         self.uses: dict[str, list[list[Expr]]] = {}
-        """The conditions at each reference to a CTE, over the CTE's columns."""
+        """These are the conditions at each reference to a CTE, expressed over the CTE's columns."""
 
     def push(self, node: Node, conditions: Sequence[Expr]) -> Node:
-        """The node under these conditions, none of which is volatile."""
+        """Apply non-volatile conditions to a node, pushing them as far down as possible."""
         match node:
             case Filter():
                 own = _factored(node.conditions)
@@ -151,7 +152,7 @@ class _Pushdown:
 
 
 def _is_guarded(join: Join, condition: Expr) -> bool:
-    """Whether the join removes rows of the one relation that a condition reads. One over several joins them."""
+    """Return whether a condition reads a single relation whose rows the join may remove."""
     if join.kind not in (JoinKind.INNER, JoinKind.SEMI, JoinKind.ANTI, JoinKind.ASOF_INNER):
         return False
     node: Node | None = join
@@ -161,7 +162,7 @@ def _is_guarded(join: Join, condition: Expr) -> bool:
 
 
 def _tolerant(conditions: Iterable[Expr]) -> list[Expr]:
-    """For each condition that can fail, one that also keeps the rows on which it does."""
+    """Return a variant of each fallible condition that keeps a row instead of failing on it."""
     tried = (term("TRY", "TRY(", one, " IS TRUE)") for one in conditions if one.traits)
     return [term("", "(", one, " IS NOT FALSE)", sql_type=BOOLEAN) for one in tried if not one.traits]
 
@@ -184,7 +185,7 @@ def _renamed(conditions: Sequence[Expr], old: Sequence[Column], new: Sequence[Co
 
 
 def _factored(conditions: Iterable[Expr]) -> list[Expr]:
-    """The conjuncts, with what all operands of an OR have in common as conjuncts of their own."""
+    """Split conditions into conjuncts, factoring out those shared by all operands of an OR."""
     found: list[Expr] = []
     for condition in (part for one in conditions for part in operands("AND", one)):
         if op_of(condition) != "OR" or condition.traits:
@@ -200,7 +201,7 @@ def _factored(conditions: Iterable[Expr]) -> list[Expr]:
 
 
 def _split(conditions: Sequence[Expr], columns: frozenset[Column]) -> tuple[list[Expr], list[Expr]]:
-    """The conditions on these columns alone, with those that the others imply; and the others."""
+    """Return the conditions on only these columns, including implied ones, and the remaining conditions."""
     down = [one for one in conditions if one.columns <= columns]
     up = [one for one in conditions if not one.columns <= columns]
     for condition in up:
@@ -214,7 +215,7 @@ def _split(conditions: Sequence[Expr], columns: frozenset[Column]) -> tuple[list
 
 
 def _with_transitive(conditions: Sequence[Expr]) -> list[Expr]:
-    """The conditions, and each comparison of a column with constants for the columns that are equal to it."""
+    """Add transitive conditions, by copying each comparison with constants to all equal columns."""
     equal: dict[Expr, list[Expr]] = {}
     for condition in conditions:
         if op_of(condition) in ("=", NOT_DISTINCT):
@@ -224,7 +225,7 @@ def _with_transitive(conditions: Sequence[Expr]) -> list[Expr]:
                 equal.setdefault(uncast(other), []).append(one)
     found = list(dict.fromkeys(conditions))
     seen = {_restriction(one) for one in found}
-    for condition in found:  # It grows.
+    for condition in found:  # The list grows during the loop.
         if isinstance(condition, Column) or (known := _restriction(condition)) is None:
             continue
         subject, op, constants = known
@@ -236,7 +237,7 @@ def _with_transitive(conditions: Sequence[Expr]) -> list[Expr]:
 
 
 def _restriction(condition: Expr) -> tuple[Expr, str, tuple[Expr, ...]] | None:
-    """The column, operator and constants of a comparison with constants."""
+    """Return (column, operator, constants) for a comparison with constants, otherwise None."""
     op = op_of(condition)
     if op not in COMPARISONS | {"IN", "BETWEEN"} or condition.traits:
         return None
@@ -246,7 +247,7 @@ def _restriction(condition: Expr) -> tuple[Expr, str, tuple[Expr, ...]] | None:
 
 
 def _without_mark(join: Join, mark: Column, above: Sequence[Expr]) -> tuple[Node, list[Expr]] | None:
-    """A semi or anti join in the place of a mark join, and the conditions that are left."""
+    """Convert a filtered mark join to a semi or anti join; return it with the remaining conditions, or None."""
     never_null = all(op_of(one) == NOT_DISTINCT for one in join.conditions)
     for condition in above:
         is_negated = op_of(condition) == "NOT" and arguments_of(condition) == [mark]
@@ -257,7 +258,7 @@ def _without_mark(join: Join, mark: Column, above: Sequence[Expr]) -> tuple[Node
 
 
 def _narrowed(join: Join, above: Sequence[Expr]) -> Join:
-    """The join as the simplest kind that gives the same rows under these conditions."""
+    """Reduce a join to the simplest kind that gives the same rows under the conditions above it."""
 
     def is_required(side: Node) -> bool:
         return any(rejects_nulls(one, side.columns) for one in above)
@@ -274,12 +275,12 @@ def _narrowed(join: Join, above: Sequence[Expr]) -> Join:
 
 
 def _has_one_match(join: Join) -> bool:
-    """Whether a row of the left input matches one row at most."""
+    """Return whether each left row matches at most one right row."""
     return _is_unique(join.right, {uncast(key.right) for key in join.keys})
 
 
 def _is_unique(node: Node, keys: set[Expr]) -> bool:
-    """Whether no two rows have the same values of these expressions."""
+    """Return whether these expressions are provably unique in a node's rows."""
     match node:
         case Filter() | Sort():
             return _is_unique(node.child, keys)

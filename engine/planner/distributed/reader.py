@@ -1,8 +1,7 @@
-"""Reads the SQL that `EXPLAIN (SQL)` makes of a bound plan into operators.
+"""This module parses the SQL that `EXPLAIN (SQL)` exports for a bound plan into operators.
 
-DuckDB has expanded stars, views and macros, resolved types and parameters, and turned subqueries into joins. What is
-left is a small and regular language.
-Promises: a construct that is not known raises UnsupportedError; nothing is guessed.
+DuckDB has already expanded stars, views and macros, resolved types and parameters, and turned subqueries into joins,
+which leaves a small, uniform language. An unknown construct raises UnsupportedError; nothing is guessed.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ from .operators import (
 from .tokens import Span, Tokens, unquoted
 
 DOMAIN = "domain_"
-"""How the name of a CTE begins that has the distinct values for which a correlated subquery is evaluated."""
+"""This prefix marks a CTE with the distinct values for which a correlated subquery is evaluated."""
 
 _CLAUSES = frozenset({"FROM", "WHERE", "GROUP", "HAVING", "QUALIFY", "USING", "ORDER", "LIMIT", "OFFSET"})
 _PURE_TABLE_FUNCTIONS = frozenset({"unnest", "range", "generate_series", "json_each", "json_tree", "repeat"})
@@ -63,11 +62,11 @@ _NUMBER = re.compile(r"(?:CAST\()*(\d+)(?: AS \w+\))*")
 _NO_LIMIT = 2**63 - 1
 
 Relation = tuple[Node, tuple[Column, ...]]
-"""An operator, and the columns of it that a query selects."""
+"""A relation is an operator with the columns that a query selects from it."""
 
 
 def read_query(text: str, environment: Environment, columns: Columns) -> Query:
-    """The plan of an exported query. Raises UnsupportedError."""
+    """Parse an exported query into operators. Raises UnsupportedError."""
     if "\0" in text:
         raise UnsupportedError("a string has a NUL character")
     return _Reader(Tokens(text), environment, columns).read()
@@ -81,16 +80,16 @@ class _Reader:
         self._expressions = ExpressionReader(tokens, environment, columns)
         self._ctes: dict[str, Node] = {}
         self._visible: dict[str, tuple[str, tuple[Column, ...]]] = {}
-        """By the name in the text: the unique name of a CTE, and its columns."""
+        """This maps each visible CTE's name in the text to its unique name and columns."""
         self._names: list[str] = []
-        """Of the columns of the select list that was read last."""
+        """These are the column names of the last parsed select list."""
         texts = tokens.texts
         self._numbered = {
             texts[at - 2] for at, text in enumerate(texts) if text == "rowid" and texts[at - 1] == "."
         }
-        """The aliases of the tables whose rowid is read."""
+        """These are the aliases of the tables whose rowid is read."""
         self._skipped = 0
-        """How many branches of the UNION ALL that is being read belong to the table that was just read."""
+        """This many more branches of the current UNION ALL belong to the table just parsed."""
 
     def read(self) -> Query:
         root, outputs = self._query((0, self._tokens.count))
@@ -117,7 +116,7 @@ class _Reader:
         return self._limited(node, {tokens[at]: (at + 1, end) for at, end in pairwise(starts)}), outputs
 
     def _cte(self, at: int) -> int:
-        """Read the definition that begins at an index, and return the index behind it."""
+        """Parse the CTE definition at `at`, and return the next index."""
         tokens = self._tokens
         written, head = tokens[at], at + 1
         at = next(tokens.find((at, tokens.count), ("AS",)))
@@ -225,7 +224,7 @@ class _Reader:
         return self._limited(node, clauses), outputs
 
     def _select_list(self, span: Span) -> tuple[dict[Column, Expr], tuple[Column, ...]]:
-        """The columns that it computes, and all that it selects, each of which is another one."""
+        """Return a select list's computed columns, and its output columns, which are all distinct objects."""
         tokens = self._tokens
         values: dict[Column, Expr] = {}
         outputs: dict[Column, None] = {}
@@ -308,7 +307,7 @@ class _Reader:
         return Join(JoinKind(words), left, right, conditions, mark), at
 
     def _relation(self, at: int) -> tuple[Node, int]:
-        """The relation that begins at an index, and the index behind it. Its alias comes into scope."""
+        """Parse the relation at `at`, bring its alias into scope, and return it with the next index."""
         tokens = self._tokens
         if tokens[at] == "(" and tokens[tokens.behind(at)] != "AS":
             return self._from(tokens.inside(at)), tokens.behind(at)
@@ -374,12 +373,12 @@ def _source(relation: Term, outputs: tuple[Column, ...], rows: int | None) -> So
 
 
 def _name_of(value: Term) -> str:
-    """A name for the column of an expression, after the first column that it reads."""
+    """Name an expression's column after the first column that it reads."""
     return min(value.columns, key=hash).name if value.columns else "constant"
 
 
 def _distinct(node: Extend, keys: Sequence[Expr], order: tuple[Expr, ...], outputs: Sequence[Column]) -> Node:
-    """DISTINCT ON, as an aggregate if it is a plain DISTINCT."""
+    """Build a DISTINCT ON, or an aggregate if it is a plain DISTINCT."""
     if not node.values and set(keys) == set(outputs) and not any(one.collation for one in outputs):
         return Aggregate(node, tuple(outputs), {})
     return Distinct(node, tuple(keys), order)
@@ -392,7 +391,7 @@ def _outside_recursions(node: Node) -> list[Node]:
 
 
 def _with_overflow(condition: Expr, below: Node) -> Expr:
-    """A filter as a fallible one if it can overflow. A join condition stays free to move to its join."""
+    """Mark a filter as fallible if it can overflow, except a join condition, which must be free to move."""
     if isinstance(condition, Column) or not can_overflow(condition):
         return condition
     joins = (one for one in below.walk() if isinstance(one, Join))

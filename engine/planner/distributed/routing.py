@@ -1,4 +1,4 @@
-"""Which groups have the rows of a table that a filter keeps."""
+"""This module selects the groups that can have the rows of a filtered table."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _MIRRORED = {EQUAL: EQUAL, "<": ">", "<=": ">=", ">": "<", ">=": "<="}
 
 
 def route(scan: Scan, conditions: Sequence[Expr], environment: Environment) -> TableRoute:
-    """The shards of a scan's table that can have a row for which all conditions hold, and why."""
+    """Return the shards of a scan's table that can have rows satisfying all conditions, with the reason."""
     table = scan.table
     predicates: dict[str, list[Predicate]] = {}
     used: list[str] = []

@@ -1,4 +1,4 @@
-"""The tokens of the SQL that DuckDB exports, with access by bracket level."""
+"""This module tokenizes DuckDB's exported SQL, with navigation by bracket level."""
 
 from __future__ import annotations
 
@@ -8,20 +8,20 @@ from ...parser.lexer import read_lexemes
 from .operators import UnsupportedError
 
 Span = tuple[int, int]
-"""The index of the first token, and that behind the last."""
+"""A span is a half-open range of token indexes."""
 
 _NO_BLANK_BEFORE = frozenset(",.)]([")
 _NO_BLANK_AFTER = frozenset(".([")
 
 
 class Tokens:
-    """Those of one text. Behind the last are empty ones, so that looking ahead needs no check."""
+    """`Tokens` holds one text's tokens, padded with empty ones so that lookahead needs no bounds check."""
 
     def __init__(self, text: str) -> None:
         self.texts: list[str] = []
         for lexeme in read_lexemes(text):
             if lexeme.text.startswith("'") and self.texts[-1:] == ["B"]:
-                self.texts[-1] += lexeme.text  # A bit string, which the lexer reads as a word and a string.
+                self.texts[-1] += lexeme.text  # The lexer splits a bit string into a word and a string.
             else:
                 self.texts.append(lexeme.text)
         self.count = len(self.texts)
@@ -42,17 +42,17 @@ class Tokens:
         return self.texts[at]
 
     def behind(self, at: int) -> int:
-        """The index behind a token, or behind the bracket that it opens."""
+        """Return the index after a token or, if it opens a bracket, after the closing bracket."""
         return self._closing.get(at, at) + 1
 
     def inside(self, at: int) -> Span:
-        """What the bracket at this index encloses."""
+        """Return the span inside the bracket at `at`."""
         if at not in self._closing:
             raise self.unexpected(at)
         return at + 1, self._closing[at]
 
     def find(self, span: Span, wanted: Container[str]) -> Iterator[int]:
-        """The indexes of these tokens outside of brackets."""
+        """Yield the indexes of the wanted tokens at the top level of a span."""
         at, end = span
         while at < end:
             if self.texts[at] in wanted:
@@ -60,13 +60,13 @@ class Tokens:
             at = self._closing.get(at, at) + 1
 
     def split(self, span: Span) -> list[Span]:
-        """The items of a list with commas."""
+        """Split a span at its top-level commas."""
         commas = list(self.find(span, (",",)))
         starts = [span[0], *(at + 1 for at in commas)]
         return list(zip(starts, [*commas, span[1]], strict=True)) if span[0] < span[1] else []
 
     def text(self, span: Span) -> str:
-        """The SQL of a span."""
+        """Return the SQL of a span."""
         parts, last = [], "("
         for token in self.texts[span[0] : span[1]]:
             parts.append(token if token in _NO_BLANK_BEFORE or last in _NO_BLANK_AFTER else f" {token}")
@@ -74,10 +74,10 @@ class Tokens:
         return "".join(parts)
 
     def unexpected(self, at: int) -> UnsupportedError:
-        """The error for a construct that is not known."""
+        """Return the error for an unsupported construct at `at`."""
         return UnsupportedError(f"DuckDB's plan has a construct that is not distributed: {self.texts[at]}")
 
 
 def unquoted(token: str) -> str:
-    """The name that an identifier stands for."""
+    """Remove an identifier's quotes."""
     return token[1:-1].replace('""', '"') if token.startswith('"') else token

@@ -1,6 +1,6 @@
-"""Writes the operators between two exchanges as one SQL query.
+"""This module writes the operators between two exchanges as one SQL query.
 
-Joins stay in one FROM clause wherever they can, since DuckDB does not reorder them across subqueries.
+Joins stay in one FROM clause wherever possible, since DuckDB does not reorder them across subqueries.
 """
 
 from __future__ import annotations
@@ -37,11 +37,11 @@ from .operators import (
 from .pruning import in_order
 
 NO_COLUMN = "TRUE AS present"
-"""The select list of a query whose rows are only counted."""
+"""This is the select list of a query whose rows are only counted."""
 
 
 class _Stage(IntEnum):
-    """The last clause that a SELECT has, in the order of evaluation."""
+    """A stage is the last clause that a SELECT has so far, in evaluation order."""
 
     FILTERED = 0
     GROUPED = 1
@@ -52,7 +52,7 @@ class _Stage(IntEnum):
 
 @dataclass(slots=True)
 class _Select:
-    """A SELECT without its select list. values: the SQL of each column."""
+    """This is a SELECT under construction, without its select list. `values` has each column's SQL."""
 
     source: str
     values: dict[Column, str]
@@ -75,9 +75,9 @@ class _Select:
 
 
 class Writer:
-    """Writes the queries of one fragment.
+    """A `Writer` generates the SQL of one fragment.
 
-    name_of: what a table, an exchange or a CTE is called in them; and the columns of the latter two, in their order.
+    `name_of` returns the SQL name of a table, exchange or CTE, and for the latter two their ordered columns.
     """
 
     def __init__(
@@ -89,14 +89,14 @@ class Writer:
         self._stems: Counter[str] = Counter()
 
     def label(self, column: Column) -> str:
-        """What a column is called. It depends on this fragment alone, so that equal fragments have equal texts."""
+        """Return a column's SQL name. It depends only on this fragment, so equal fragments get equal SQL."""
         if column not in self._labels:
             self._stems[column.name] += 1
             self._labels[column] = f"{column.name}_{self._stems[column.name]}"
         return self._labels[column]
 
     def query(self, node: Node, columns: Sequence[Column], names: Iterable[str] | None = None) -> str:
-        """The query of these columns of an operator, under their labels unless it is given names."""
+        """Return a query for these columns of an operator, named by `names` or otherwise by their labels."""
         select = self._select(node, frozenset(columns))
         return select.text(columns, map(self.label, columns) if names is None else names)
 
@@ -120,7 +120,7 @@ class Writer:
         )
 
     def _input(self, node: Node, wanted: frozenset[Column], latest: _Stage) -> _Select:
-        """An input to which a clause behind this stage can be added."""
+        """Return an input's SELECT, wrapped in a subquery if it is past the stage `latest`."""
         select = self._select(node, wanted & node.columns)
         return select if select.stage <= latest else self._nested(select, wanted)
 
@@ -144,7 +144,7 @@ class Writer:
         raise AssertionError(node)
 
     def _moved(self, node: Exchange | Reference, sources: Mapping[Column, Column]) -> _Select:
-        """sources: for each column, that of the input. Rows lose their collations when they move."""
+        """Read an exchange or CTE, restoring collations lost in transfer. `sources` maps columns to the input's."""
         text, columns = self._name_of(node)
         select = self._positional(text, columns)
         select.values = {
@@ -160,7 +160,7 @@ class Writer:
                 if node.traits and (select.conditions or select.is_join):
                     select = self._nested(select, needed)
                 select.conditions += select.sql(node.conditions)
-                if node.traits:  # It must not be evaluated with the joins above it.
+                if node.traits:  # The filter must not be merged with the joins above it.
                     select.stage = _Stage.COMPLETE
             case Computing():
                 select.values |= zip(node.values, select.sql(node.values.values()), strict=True)
@@ -187,10 +187,11 @@ class Writer:
             case Clause():
                 select = self._nested(select, needed)
                 select.tail, select.stage = f" {node.text}", _Stage.COMPLETE
-        if isinstance(node, Unnest):  # It multiplies the rows even if nothing reads its values.
+        if isinstance(node, Unnest):  # UNNEST multiplies the rows even if its values are unused.
             return self._nested(select, needed.union(node.values))
         if isinstance(node, Computing | Aggregate) and node.traits & Trait.VOLATILE:
-            return self._nested(select, needed)  # Each mention of its text would be another value.
+            # Each copy of a volatile expression would give a different value.
+            return self._nested(select, needed)
         return select
 
     @staticmethod
@@ -237,7 +238,7 @@ def _only_renames(node: Computing) -> bool:
 
 
 def _latest_input(node: Unary) -> _Stage:
-    """The last stage of its input that an operator can share a SELECT with."""
+    """Return the latest stage at which an operator can still share its input's SELECT."""
     if isinstance(node, Clause) or (isinstance(node, Computing) and _only_renames(node)):
         return _Stage.COMPLETE
     if isinstance(node, Limit):

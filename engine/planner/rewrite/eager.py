@@ -1,14 +1,13 @@
-"""Aggregation before joins.
+"""This rule applies eager aggregation, which aggregates before joining.
 
-In `SELECT c.k, c.name, sum(o.x) FROM c JOIN o ON c.k = o.c GROUP BY c.k, c.name` the rows of `o` can be summed by `c`
-first: the join then has one row per key instead of one per row of `o`, and what is summed first is also what can go
-under the shards. After the join the parts are merged: sums and counts are summed, the least and the greatest kept.
-Measured on TPC-H over four shards: query 13 goes from 1.4 to 1.1 of one DuckDB, query 10 from 1.0 to 0.7.
-Promises: the merged query gives the same rows as far as names, types and values count (`rules.py`).
+In `SELECT c.k, c.name, sum(o.x) FROM c JOIN o ON c.k = o.c GROUP BY c.k, c.name`, `o` can be summed by `o.c` first. The
+join then sees one row per key, and the first aggregate can be pushed down to the shards. After the join, partial sums
+and counts are summed, and minimums and maximums reapplied. On TPC-H over four shards, query 13 goes from 1.4 to 1.1
+times plain DuckDB's time, and query 10 from 1.0 to 0.7. Column names, types and values are preserved (`rules.py`).
 
-Aggregating first can also cost: where the join would leave few rows, or where the key hardly groups. Hence the
-conditions: the key is grouped by in the end as well, the other tables are not filtered, and they give a group column
-of their own, as a table does of which each row has many partners; in a LEFT JOIN it is the optional side that has many.
+Aggregating first is slower if the join is selective or the key barely groups. The rule therefore requires that the join
+key is also a final grouping key, that the other tables are unfiltered, and that they contribute another grouping
+column, which suggests a one-to-many join. In a LEFT JOIN, the nullable side is assumed to be the many side.
 """
 
 from __future__ import annotations
@@ -31,13 +30,13 @@ _UNDERSTOOD = frozenset({"expressions", "from_", "joins", "where", "group", "ord
 _MERGEABLE = (exp.Sum, exp.Count, exp.Min, exp.Max)
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg)
 _SUMMABLE = re.compile(r"U?(?:TINY|SMALL|BIG)INT|U?INTEGER|FLOAT|DOUBLE|DECIMAL\((?:\d|[12]\d|3[0-7]),\d+\)")
-"""Types whose sums are exact or floating and do not overflow."""
+"""Sums of these types are exact or floating-point, and do not overflow."""
 _COMPUTED = re.compile(r"FLOAT|DOUBLE|DECIMAL\(\d+,\d+\)")
-"""Types in which rows that find no partner in the join can be computed with, too: whole numbers overflow too easily."""
+"""Arithmetic in these types is safe even on rows that the join would drop. Integers overflow too easily."""
 
 
 def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
-    """Aggregate first where that pays, in place. Returns whether anything was changed."""
+    """Apply eager aggregation in place where it pays off, and return whether anything changed."""
     if sum(not ref.table.is_reference for ref in analysis.refs) < 2:
         return False
     conditions = collect(analysis, binder.is_collated)
@@ -45,7 +44,7 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
     for select in list(analysis.root.find_all(exp.Select)):
         refs = [ref for ref in analysis.refs_of(select) if not ref.table.is_reference]
         if aligned(refs, conditions):
-            continue  # Each shard can do all of it.
+            continue  # Each shard can run the whole join.
         written = _written_anew(analysis, select, binder)
         if written is not None:
             for name, part in written.args.items():
@@ -55,7 +54,7 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _written_anew(analysis: Analysis, select: exp.Select, binder: Binder) -> exp.Select | None:
-    """What a SELECT becomes, or None if it had better stay."""
+    """Return the rewritten SELECT, or None if the rule does not apply."""
     if not is_relation(select) or set_args(select) - _UNDERSTOOD or not _is_grouped_by_columns(select):
         return None
     join = join_of(analysis, select)
@@ -75,7 +74,7 @@ def _written_anew(analysis: Analysis, select: exp.Select, binder: Binder) -> exp
 
 
 def _is_grouped_by_columns(select: exp.Select) -> bool:
-    """Whether a SELECT has a GROUP BY of plain columns, none of which can be taken for the alias of something else."""
+    """Return whether a SELECT groups by plain columns that cannot be confused with output aliases."""
     group = select.args.get("group")
     if group is None or set_args(group) != {"expressions"}:
         return False
@@ -87,7 +86,7 @@ def _is_grouped_by_columns(select: exp.Select) -> bool:
 
 
 def _aggregates_of(analysis: Analysis, select: exp.Select, binder: Binder) -> list[exp.Expr] | None:
-    """The aggregates of a SELECT; None if one cannot be merged from parts or if a name in it is not certain."""
+    """Return a SELECT's aggregates, or None if any is not mergeable or has an unresolved column."""
     order = select.args.get("order")
     found: list[exp.Expr] = []
     for item in [*select.expressions, *(order.expressions if order is not None else [])]:
@@ -106,7 +105,7 @@ def _outermost_aggregates(node: exp.Expr, binder: Binder) -> list[exp.Expr]:
 
 
 def _is_plain_call(aggregate: exp.Expr) -> bool:
-    """Whether an aggregate is of one column, of arithmetic with columns, or `count(*)`."""
+    """Return whether an aggregate is `count(*)`, or takes one column or arithmetic on columns."""
     if set_args(aggregate) - {"this", "big_int"}:
         return False
     if _counts_rows(aggregate):
@@ -125,7 +124,7 @@ def _counts_rows(aggregate: exp.Expr) -> bool:
 
 
 def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: list[exp.Expr]) -> Sides | None:
-    """The join cut between the tables that are aggregated and those that are not; None if that would not pay."""
+    """Split a join into the tables to aggregate first and the rest, or return None if that would not pay."""
     grouped = {
         (owner(analysis, select, column), column.name.lower()) for column in select.args["group"].expressions
     }
@@ -137,7 +136,7 @@ def _sides_of(analysis: Analysis, select: exp.Select, join: Join, aggregates: li
     ):
         return None
     while True:
-        # A table whose key is not grouped by belongs to the rows that are aggregated.
+        # A table whose join key is not a grouping key moves to the aggregated side.
         more = {
             ref
             for condition, refs in join.conditions
@@ -170,7 +169,7 @@ _Grouped = set[tuple[TableRef | None, str]]
 
 
 def _is_grouped(analysis: Analysis, select: exp.Select, condition: exp.Expr, grouped: _Grouped) -> bool:
-    """Whether a condition equates two columns one of which is grouped by."""
+    """Return whether a condition equates two columns, one of which is a grouping key."""
     return joins_two_tables(condition, None) and any(
         (owner(analysis, select, column), column.name.lower()) in grouped
         for column in condition.find_all(exp.Column)
@@ -180,7 +179,7 @@ def _is_grouped(analysis: Analysis, select: exp.Select, condition: exp.Expr, gro
 def _gives_groups(
     analysis: Analysis, select: exp.Select, outside: list[TableRef], across: list[exp.Expr], grouped: _Grouped
 ) -> bool:
-    """Whether the tables outside have a group column besides the join key: then a row of them is likely a group."""
+    """Return whether the outside tables have a non-join grouping column, so that each row is likely one group."""
     keys = {
         (owner(analysis, select, column), column.name.lower())
         for condition in across
@@ -190,7 +189,7 @@ def _gives_groups(
 
 
 def _is_safe(sides: Sides, aggregates: list[exp.Expr], binder: Binder) -> bool:
-    """Whether the aggregates can be computed on rows that find no partner, too: by the types that DuckDB tells."""
+    """Return whether the argument types make it safe to aggregate rows that the join would drop."""
     summed = [one.this for one in aggregates if isinstance(one, exp.Sum)]
     computed = [node for one in aggregates for node in one.find_all(*_ARITHMETIC)]
     if not summed and not computed:

@@ -1,9 +1,8 @@
-"""An aggregating subquery that stands in a statement more than once is run once.
+"""This rule evaluates a repeated aggregating subquery only once.
 
-DuckDB finds equal parts in the plans of tables, but not always in those of unions. They are written as one common table
-expression, of which DuckDB decides, as of the user's own, whether it is kept or run in each place. Measured on the
-snowflake schema of `tests/bench`: `best_and_worst` goes from 2.2 to 1.2 of one DuckDB.
-Promises: only subqueries of the same text are shared, which depend on nothing outside.
+DuckDB detects common subplans over tables, but not always over unions. The rule turns them into one CTE, which DuckDB
+materializes or inlines like any other. On the snowflake schema of `tests/bench`, `best_and_worst` goes from 2.2 to 1.2
+times plain DuckDB's time. Only uncorrelated subqueries with identical SQL are shared.
 """
 
 from __future__ import annotations
@@ -17,12 +16,12 @@ from .names import add_common_tables, fresh_name, is_closed, takes_common_tables
 
 
 def share_subqueries(analysis: Analysis, binder: Binder) -> bool:
-    """Make common table expressions of them, in place. Returns whether anything was changed."""
+    """Turn repeated subqueries into CTEs in place, and return whether anything changed."""
     root = analysis.root
     if not takes_common_tables(root):
         return False
     equal: dict[str, list[exp.Select]] = {}
-    for select in root.find_all(exp.Select):  # The outer ones first.
+    for select in root.find_all(exp.Select):  # This visits outer queries first.
         if _may_be_shared(select):
             equal.setdefault(select.sql(dialect=DIALECT), []).append(select)
     shared: list[exp.CTE] = []
@@ -40,7 +39,7 @@ def share_subqueries(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _may_be_shared(select: exp.Select) -> bool:
-    """Whether it is a subquery that makes groups. One that is sorted may be relied on to be, or cuts rows at random."""
+    """Return whether a SELECT is a grouping subquery with no order to preserve and no arbitrary choice of rows."""
     if not isinstance(select.parent, exp.Subquery) or select.args.get("group") is None:
         return False
     return select.find(exp.Order, exp.Limit, exp.Fetch, exp.Offset, exp.TableSample, exp.Pivot) is None

@@ -1,8 +1,8 @@
-"""Aggregates over a subquery that only joins, as aggregates over the join itself.
+"""This rule pulls a subquery that only joins up into the aggregating query above it.
 
-`SELECT y, sum(v) FROM (SELECT … AS y, … AS v FROM a, b WHERE …) GROUP BY y` is the same without the subquery. Then the
-shards can aggregate what they join, and need not send it row by row.
-Promises: only a subquery that is the whole FROM of the statement, and gives each of its rows as it is.
+`SELECT y, sum(v) FROM (SELECT … AS y, … AS v FROM a, b WHERE …) GROUP BY y` is equivalent without the subquery. The
+shards can then aggregate their joins instead of sending every row. The subquery must be the statement's whole FROM
+clause, and may only join, filter and project.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from .names import is_plain_source, set_args, sources_of
 
 _WITHIN = frozenset({"expressions", "from_", "joins", "where"})
 _OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Star, exp.Window, exp.Columns)
-"""Where a name need not be a column of the subquery, or a value is not that of one row."""
+"""Inside these nodes, a name need not be a subquery column, or a value may depend on several rows."""
 _SIMPLE = (exp.Column, exp.Literal, exp.Paren)
 
 
 def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
-    """Take the subquery away, in place. Returns whether there was one."""
+    """Pull up the subquery in place, and return whether anything changed."""
     select = analysis.root
     if not isinstance(select, exp.Select) or set_args(select) - SELECT_PARTS or select.args.get("joins"):
         return False
@@ -70,7 +70,7 @@ def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _given(inner: exp.Select, binder: Binder) -> dict[str, exp.Expr] | None:
-    """What the subquery gives, by folded names; None if that is more than values of a joined row."""
+    """Return the subquery's outputs by folded name, or None unless all are uniquely named per-row values."""
     given: dict[str, exp.Expr] = {}
     for projection in inner.expressions:
         value, name = projection.unalias(), projection.alias_or_name.lower()
@@ -83,7 +83,7 @@ def _given(inner: exp.Select, binder: Binder) -> dict[str, exp.Expr] | None:
 
 
 def _can_be_put_in(part: exp.Expr, name: str, given: dict[str, exp.Expr]) -> bool:
-    """Whether every name in a part of the statement is one that the subquery, called `name`, gives."""
+    """Return whether every column in `part` is an output of the subquery `name`."""
     if any(isinstance(node, _OPAQUE) and not isinstance(node.parent, exp.Count) for node in part.walk()):
         return False
     return all(
@@ -93,7 +93,7 @@ def _can_be_put_in(part: exp.Expr, name: str, given: dict[str, exp.Expr]) -> boo
 
 
 def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
-    """Whether ORDER BY names result columns only, or their numbers."""
+    """Return whether ORDER BY uses only output column names and ordinals."""
     known = {name.lower() for name in names}
     return all(
         isinstance(item.this, exp.Literal)

@@ -1,4 +1,4 @@
-"""The join that a SELECT of tables is: its tables, and which of them each condition compares."""
+"""This module extracts a SELECT's joined tables, and the tables that each condition uses."""
 
 from __future__ import annotations
 
@@ -11,14 +11,15 @@ from ..analysis import Analysis, TableRef, conjuncts
 from .names import is_plain_source, owner, sources_of
 
 OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Window)
-"""Where a name need not be a column of the SELECT's own tables."""
+"""Inside these nodes, a name need not be a column of the SELECT's own tables."""
 
 
 @dataclass(frozen=True, slots=True)
 class Join:
-    """The FROM and WHERE of a SELECT. optional: the right side of its LEFT JOIN, or None if all joins are inner.
+    """A `Join` describes the FROM and WHERE clauses of a SELECT.
 
-    conditions: each with the tables whose columns it compares.
+    `optional` is the right side of its LEFT JOIN, or None if all joins are inner. `conditions` pairs each condition
+    with the tables that it uses.
     """
 
     refs: list[TableRef]
@@ -27,7 +28,7 @@ class Join:
 
 
 def join_of(analysis: Analysis, select: exp.Select) -> Join | None:
-    """The join of a SELECT of tables: all inner, or one LEFT JOIN of two without WHERE; None for all else."""
+    """Return a SELECT's join if it is all inner, or a two-table LEFT JOIN without WHERE; otherwise None."""
     tables = tables_of(analysis, select)
     if tables is None or len(tables) < 2:
         return None
@@ -48,7 +49,7 @@ def join_of(analysis: Analysis, select: exp.Select) -> Join | None:
 
 
 def tables_of(analysis: Analysis, select: exp.Select) -> list[TableRef] | None:
-    """The tables in the FROM of a SELECT, in order; None if anything else is there."""
+    """Return the tables in a SELECT's FROM clause in order, or None if it has any other source."""
     by_node = {id(ref.node): ref for ref in analysis.refs_of(select)}
     sources = sources_of(select)
     if not all(id(source) in by_node and is_plain_source(source) for source in sources):
@@ -57,7 +58,7 @@ def tables_of(analysis: Analysis, select: exp.Select) -> list[TableRef] | None:
 
 
 def are_inner(joins: Sequence[exp.Join]) -> bool:
-    """Whether joins are inner ones, whose conditions might as well stand in the WHERE."""
+    """Return whether all joins are inner joins whose conditions could move to WHERE."""
     return not any(
         join.method or join.args.get("using") or join.side or join.kind.upper() not in ("", "INNER", "CROSS")
         for join in joins
@@ -65,7 +66,7 @@ def are_inner(joins: Sequence[exp.Join]) -> bool:
 
 
 def conditions_of(select: exp.Select) -> list[exp.Expr]:
-    """The conditions of the WHERE and of each ON."""
+    """Return the conjuncts of the WHERE clause and of each ON clause."""
     where = select.args.get("where")
     conditions = conjuncts(where.this if where is not None else None)
     for join in select.args.get("joins") or []:
@@ -74,7 +75,7 @@ def conditions_of(select: exp.Select) -> list[exp.Expr]:
 
 
 def touched(analysis: Analysis, select: exp.Select, expression: exp.Expr) -> set[TableRef] | None:
-    """The tables whose columns an expression uses; None if that is not certain."""
+    """Return the tables whose columns an expression uses, or None if that is uncertain."""
     if expression.find(*OPAQUE) is not None:
         return None
     owners = [owner(analysis, select, column) for column in expression.find_all(exp.Column)]
@@ -83,7 +84,7 @@ def touched(analysis: Analysis, select: exp.Select, expression: exp.Expr) -> set
 
 
 def joins_two_tables(condition: exp.Expr, refs: set[TableRef] | None) -> bool:
-    """Whether a condition is an equality of two columns; of two of these tables, if they are given."""
+    """Return whether a condition equates two columns and, if `refs` is given, uses exactly two tables."""
     if not isinstance(condition, exp.EQ) or (refs is not None and len(refs) != 2):
         return False
     return all(isinstance(side.unnest(), exp.Column) for side in (condition.left, condition.right))

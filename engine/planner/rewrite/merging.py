@@ -1,6 +1,6 @@
-"""Writes a SELECT with one side of its join aggregated first: the derived table, the join with it, and the merging.
+"""This module builds the SELECT for eager aggregation: the derived table, its join, and the final aggregates.
 
-Leaves to others: whether that may be done, and pays (`eager.py`).
+`eager.py` decides whether the rewrite is valid and worthwhile.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from .names import fresh_name, owner
 
 @dataclass(frozen=True, slots=True)
 class Sides:
-    """A join cut in two. inside: the tables that are aggregated first; across: the equalities between the sides.
+    """`Sides` splits a join into the `inside` tables, which are aggregated first, and the `outside` tables.
 
-    within, beside: the conditions on the inside and on the outside. is_optional: the inside is the right side of a
-    LEFT JOIN, `across` its ON; else the join is an inner one.
+    `within` and `beside` are the conditions on the inside and outside, and `across` the equalities between them. With
+    `is_optional`, the inside is the right side of a LEFT JOIN on `across`; otherwise the join is inner.
     """
 
     inside: list[TableRef]
@@ -35,7 +35,7 @@ class Sides:
 def select_of(
     refs: Sequence[TableRef], expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]
 ) -> exp.Select:
-    """A SELECT over the inner join of some tables."""
+    """Build a SELECT over the inner join of some tables."""
     first, *others = [ref.node.copy() for ref in refs]
     select = exp.Select(
         expressions=[expression.copy() for expression in expressions],
@@ -50,9 +50,9 @@ def select_of(
 def merged_select(
     analysis: Analysis, select: exp.Select, sides: Sides, names: Sequence[str]
 ) -> exp.Select | None:
-    """The SELECT over the aggregated inside; None if it uses a column that is aggregated away.
+    """Rewrite a SELECT over the pre-aggregated inside, or return None if it needs a column that is lost.
 
-    names: those of its result columns.
+    `names` are its result column names.
     """
     merger = _Merger(analysis, select, sides.inside, fresh_name(analysis.root, "early"))
     for condition in sides.across:
@@ -60,7 +60,7 @@ def merged_select(
     projections: list[exp.Expr] = []
     for item, name in zip(select.expressions, names, strict=True):
         merged = merger.merged(item)
-        # The name that DuckDB gives a column that has none depends on the text.
+        # DuckDB derives an unaliased column's name from its text.
         renamed = merged != item and not isinstance(item, exp.Alias)
         projections.append(exp.alias_(merged, name, quoted=True) if renamed else merged)
     written = select_of(sides.outside, projections, [])
@@ -85,7 +85,7 @@ def merged_select(
 
 
 def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
-    """The items of an ORDER BY over the aggregated inside; none if one of them is not certain."""
+    """Rewrite the ORDER BY items over the pre-aggregated inside, or return none if any is ambiguous."""
     items: list[exp.Expr] = []
     for item in order.expressions:
         by_name = [
@@ -98,17 +98,17 @@ def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Ex
             return []
         if by_name and by_name != [key]:
             return []
-        # A result column's name means that column, whatever else is called so.
+        # An output column name takes precedence over any other column of that name.
         items.append(item.copy() if by_name else merger.merged(item))
     return items
 
 
 @dataclass(slots=True)
 class _Merger:
-    """Expressions over the tables as expressions over the derived table, which has the name `alias`.
+    """A `_Merger` rewrites expressions to read from the derived table `alias`.
 
-    keys: its key columns, by table and name; parts: its aggregates, by their text; each with the name it has there.
-    is_lost: an expression used a column that the derived table does not have.
+    `keys` (by table and column) and `parts` (aggregates, by SQL) hold each expression with its name in the derived
+    table. `is_lost` means that an expression used a column that the derived table lacks.
     """
 
     analysis: Analysis
@@ -120,7 +120,7 @@ class _Merger:
     is_lost: bool = False
 
     def add_keys(self, condition: exp.Expr) -> None:
-        """Make the columns of the inside in a join condition key columns."""
+        """Add a join condition's inside columns to the grouping keys."""
         for column in condition.find_all(exp.Column):
             ref = owner(self.analysis, self.select, column)
             if ref is not None and ref in self.inside:
@@ -128,7 +128,7 @@ class _Merger:
                 self.keys.setdefault((ref, column.name.lower()), (column, name))
 
     def merged(self, expression: exp.Expr) -> exp.Expr:
-        """An expression over the derived table and the tables outside."""
+        """Rewrite an expression over the derived table and the outside tables."""
         return expression.copy().transform(self._merged_node)
 
     def _merged_node(self, node: exp.Expr) -> exp.Expr:
@@ -138,7 +138,7 @@ class _Merger:
             part = exp.column(name, table=self.alias)
             if not isinstance(node, exp.Count):
                 return type(node)(this=part)
-            # Where there was nothing to count there is no part; and a sum of BIGINTs is a HUGEINT.
+            # An unmatched row has no partial count, and a sum of BIGINTs is a HUGEINT.
             return exp.cast(
                 exp.Coalesce(this=exp.Sum(this=part), expressions=[exp.Literal.number(0)]), "BIGINT"
             )
@@ -151,7 +151,7 @@ class _Merger:
         return node
 
     def derived(self, conditions: Sequence[exp.Expr]) -> exp.Subquery:
-        """The derived table: the inside by its keys."""
+        """Build the derived table, which groups the inside tables by their keys."""
         columns = [*self.keys.values(), *self.parts.values()]
         inner = select_of(
             self.inside, [exp.alias_(column.copy(), name) for column, name in columns], conditions
