@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 
 class ClientSession(Protocol):
-    """The methods are those of `Session`."""
+    """This protocol is the subset of `Session` that PostgreSQL statements use."""
 
     context: Context
 
@@ -42,7 +42,7 @@ class ClientSession(Protocol):
 
 
 class PostgresClient(Protocol):
-    """The members are those of `ClientState`."""
+    """This protocol is the subset of `ClientState` that PostgreSQL statements use."""
 
     uses_tables: bool
     takes_arrow: WantsArrow
@@ -60,7 +60,7 @@ class PostgresClient(Protocol):
 
 
 def home_of(state: PostgresClient, name: tuple[str, ...]) -> tuple[str, ...]:
-    """The name as the engine knows it: without the database, and PostgreSQL's schema `public` is `main`."""
+    """Return a qualified name as the engine knows it: without the database, and with `main` for `public`."""
     if len(name) == 2 and name[0].lower() == "pg_temp":
         return ("temp", name[1])
     if len(name) > 2 and name[0].lower() == state.session.context.gateway.name.lower():

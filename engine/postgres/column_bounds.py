@@ -1,11 +1,11 @@
-"""What a column takes whose type PostgreSQL's clients declared, where DuckDB's would keep less and say nothing.
+"""This module enforces the limits of PostgreSQL column types that DuckDB does not check.
 
-A NUMERIC without a precision has ten decimals here: a value with more is refused, unless `round_numeric` is on.
-A VARCHAR(50) refuses longer texts, but cuts off excess blanks. Literals, parameters and the rows of COPY are checked
-here; `guarded` has DuckDB check computed values.
-Promises: a refusal names the column, as 22003 or 22001. Quotients and other floating-point numbers that a statement
-computes are rounded to ten decimals, as long as they keep six digits.
-Leaves to others: finding what is written to which column (`value_checks.py`).
+A NUMERIC without a precision has ten decimals here, and a value with more is rejected unless `round_numeric` is on. A
+VARCHAR(50) rejects longer strings, but truncates excess blanks. Literals, parameters and COPY rows are checked here;
+`guarded` makes DuckDB check computed values.
+
+Errors name the column and have SQLSTATE 22003 or 22001. Computed floating-point numbers, such as quotients, are rounded
+to ten decimals as long as they keep six digits. `value_checks.py` finds which value is written to which column.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from ..types import Column, quote_string
 
 _LENGTH = re.compile(r"(varchar|bpchar)\((\d+)\)")
 _ELEMENT = re.compile(r'"((?:[^"\\]|\\.)*)"|([^{},"]+)')
-"""An element of an array as PostgreSQL writes it."""
+"""This matches one element in PostgreSQL's text format for arrays."""
 _NAMES = {"varchar": "character varying", "bpchar": "character"}
 _REFUSED = re.compile(
     r"""^Could not convert string ['"]column (.*) does not fit (numeric|(\w+)\((\d+)\)): (.*)['"] to""",
@@ -33,7 +33,10 @@ _SHOWN = 100
 
 @dataclass(frozen=True, slots=True)
 class Bound:
-    """What a column takes. kind, length: of a text; a NUMERIC has neither. is_array: it takes arrays of such."""
+    """A `Bound` is the limit on a column's values, or on their elements if `is_array` is set.
+
+    `kind` and `length` describe a string type, and are empty for a NUMERIC.
+    """
 
     column: str
     kind: str = ""
@@ -41,9 +44,9 @@ class Bound:
     is_array: bool = False
 
     def fits(self, value: Any) -> bool:
-        """Returns whether a value can be stored unchanged. If not, as with excess blanks, it needs `guarded`.
+        """Return whether a value can be stored unchanged. If not, as with excess blanks, it needs `guarded`.
 
-        Raises DataError for a value that would lose something else. What is no number at all is left to DuckDB.
+        Raises DataError for a value that would lose anything else. Invalid numbers are left for DuckDB to reject.
         """
         if self.is_array:
             if isinstance(value, str):
@@ -67,9 +70,9 @@ class Bound:
         return True
 
     def guarded(self, expression: str) -> str:
-        """The expression, which raises an error that `named` knows if its value would lose something.
+        """Wrap an expression so that it fails, with an error that `named` recognizes, if its value does not fit.
 
-        It cuts off excess blanks. The elements of an array of numbers are not checked.
+        The guard truncates excess blanks. The elements of numeric arrays are not checked.
         """
         if self.is_array:
             element = replace(self, is_array=False).guarded("__element")
@@ -95,7 +98,7 @@ class Bound:
         return f"left({expression}, {self.length})"
 
     def refusal(self, value: str) -> DataError:
-        """That a value would lose something."""
+        """Return the error for a value that does not fit."""
         if self.length:
             return DataError(
                 f"value too long for type {_NAMES[self.kind]}({self.length})",
@@ -112,13 +115,13 @@ class Bound:
         )
 
     def _failing(self, text: str, kind: str) -> str:
-        """What always fails, in words that the log of changes knows to be harmless, as no call of `error` is."""
+        """Return a cast that always fails. The WAL treats a cast as harmless, but not a call of `error`."""
         told = f"{self.kind}({self.length})" if self.length else "numeric"
         return f"CAST({quote_string(f'column {self.column} does not fit {told}: ')} || {text} AS {kind})"
 
 
 def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
-    """What a column of a table takes; None if DuckDB says itself what it does not. rounds: a numeric may round."""
+    """Return a column's limit, or None if DuckDB's own checks suffice. `rounds` allows a NUMERIC to round."""
     declared = column.declared.removesuffix("[]")
     is_array = declared != column.declared
     if declared == "numeric":
@@ -128,7 +131,7 @@ def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
 
 
 def named(error: Error) -> Error:
-    """The error that a guarded expression means; any other as it is."""
+    """Convert the failure of a guard into an error that names the column. Return other errors unchanged."""
     found = _REFUSED.match(error.message)
     if found is None:
         return error

@@ -20,9 +20,10 @@ _ABOUT = re.compile(r"\b(?:set_config|current_setting|(pg_(?:cancel|terminate)_b
 def find_emulated(
     client: ConfiguredClient, verb: str, sql: str, find_nested: Callable[[str], Statement | None]
 ) -> Statement | None:
-    """Return the emulation of a statement, or None if it needs none. find_nested: for the steps of a DO block.
+    """Return the emulation of a statement, or None if it needs none.
 
-    Raises errors.Error for a statement that is malformed or not supported.
+    `find_nested` does the same for the steps of a DO block. Raises errors.Error for a malformed or unsupported
+    statement.
     """
     if verb == "DO":
         return find_do(client, sql, find_nested)

@@ -27,10 +27,10 @@ _NUMBER = r"-?[0-9]+(?:\.[0-9]+)?"
 
 @dataclass(frozen=True, slots=True)
 class Takes:
-    """What a type of column takes just as it would take its text.
+    """This describes the values that a column type converts exactly as it would convert their text.
 
-    casts: the names of the type. kinds: of parameters. texts: the pattern of values, as they are written. is_quoted:
-    whether their literals are.
+    `casts` are the type's names, and `kinds` the Python types of parameters. `texts` is a pattern for the values' text,
+    and `is_quoted` says whether their literals are quoted.
     """
 
     casts: tuple[str, ...]
@@ -63,7 +63,7 @@ _TAKES = {
 
 @dataclass(frozen=True, slots=True)
 class Destination(InsertTarget):
-    """Where rows go: a table of the catalog, the columns that are given, and what each takes."""
+    """A destination is an INSERT's table and columns, with the values that each column accepts."""
 
     takes: tuple[Takes, ...]
 
@@ -78,9 +78,9 @@ class Destination(InsertTarget):
 
 
 def destination_of(session: ClientSession, rows: Rows, in_duckdb: Callable[[str], str]) -> Destination | None:
-    """Where they go; None if a cast may change a value, or that is not certain. Raises errors.Error.
+    """Return the destination of the rows, or None if it is uncertain or a cast may change a value.
 
-    in_duckdb: gives the text that is run for a statement of the client.
+    `in_duckdb` translates a client's statement into DuckDB's SQL. Raises errors.Error.
     """
     parts = parse_insert(in_duckdb(f"{rows.head}({', '.join(['NULL'] * len(rows.values))})"))
     target = None if parts is None else target_of(session.context, parts)

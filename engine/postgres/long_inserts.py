@@ -1,8 +1,7 @@
-"""A long list of rows with casts or parameters, as pandas sends it: it is handed to the engine as Arrow.
+"""This module passes a long VALUES list with casts or parameters, as pandas sends it, to the engine as Arrow.
 
-DuckDB would take ten times as long to parse it, as often as rights, types and shards are asked about.
-Promises: the rows are those that the statement says. Leaves to others: lists of plain literals, which the engine reads
-by itself (`duckraft.engine.parser.value_rows`).
+DuckDB would take ten times as long to parse it, and would do so for each check of privileges, types and shards. The
+inserted rows are the same. The engine reads lists of plain literals itself (`duckraft.engine.parser.value_rows`).
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from .value_checks import written
 
 
 class LongInsert(Statement):
-    """One such statement. types: the OIDs of its parameters. in_duckdb: as for `destination_of`."""
+    """This INSERT runs from Arrow rows. `types` are its parameter OIDs; `in_duckdb` is as in `destination_of`."""
 
     kind = StatementKind.INSERT
 
@@ -45,7 +44,7 @@ class LongInsert(Statement):
         self._in_duckdb = in_duckdb
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Insert the rows, into the table as it is now."""
+        """Insert the rows, using the table's current definition."""
         given = () if parameters is None or isinstance(parameters, Mapping) else parameters
         into = destination_of(self._state.session, self._rows, self._in_duckdb)
         if into is None:
@@ -72,11 +71,14 @@ class LongInsert(Statement):
 def find_long_insert(
     state: PostgresClient, sql: str, declared: Sequence[int], in_duckdb: Callable[[str], str]
 ) -> LongInsert | None:
-    """The one in `sql`; None for another statement. declared: the OIDs that the client gave. Raises errors.Error."""
+    """Return `sql` as a `LongInsert`, or None if it does not qualify.
+
+    `declared` holds the parameter OIDs that the client gave. Raises errors.Error.
+    """
     rows = rows_in(sql)
     if (
         rows is None or len(rows.values[0]) <= MOST_KEYS
-    ):  # So few are locked by their keys, which no query's are.
+    ):  # A short list is locked by key, which rows from a query are not.
         return None
     into = destination_of(state.session, rows, in_duckdb)
     types = None if into is None else _types(rows, into, declared)
@@ -90,7 +92,7 @@ def find_long_insert(
 
 
 def _types(rows: Rows, into: Destination, declared: Sequence[int]) -> tuple[int, ...] | None:
-    """Of the parameters: as they were declared, or those of their columns. None unless each stands there once."""
+    """Return each parameter's declared OID, or else its column's. Return None unless each occurs exactly once."""
     placed = sorted(
         (int(text[1:]), oid)
         for oid, texts in zip([pg_type(column.type).oid for column in into.columns], rows.values, strict=True)
@@ -104,7 +106,7 @@ def _types(rows: Rows, into: Destination, declared: Sequence[int]) -> tuple[int,
 
 
 def _value(text: str, parameters: Sequence[Any]) -> Any:
-    """That of a parameter; of a literal its text, without quotes."""
+    """Return the value of a parameter, or the unquoted text of a literal."""
     if text[0] == "$":
         return parameters[int(text[1:]) - 1]
     if text[0] == "'":
@@ -115,7 +117,7 @@ def _value(text: str, parameters: Sequence[Any]) -> Any:
 
 
 def _are_certain(takes: Takes, texts: Sequence[str], values: Sequence[Any]) -> bool:
-    """Whether a column makes of the text of each value what it would make of the value. texts: as they are written."""
+    """Return whether a column converts each value's text as it would the value. `texts` is the SQL of each."""
     fits = re.compile(takes.texts).fullmatch
     return all(
         (type(value) in takes.kinds if text[0] == "$" else (text[-1] == "'") == takes.is_quoted)

@@ -64,25 +64,26 @@ _LEAVES_NOTHING = frozenset(
 )
 DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
 OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
-"""Kinds of statements that no transaction contains, and that give no rows."""
+"""These kinds of statements run outside transactions and return no rows."""
 _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
 )
 _LONG_NUMBER = re.compile(r"[0-9]\.[0-9]{14}")
-"""Has the engine leave a list of literals to DuckDB's parser."""
+"""A number this long makes the engine leave a list of literals to DuckDB's parser."""
 _NAMES_ROLE = re.compile(r"(?i)current_(?:user|role)|_privilege")
 _TEXTS = frozenset({TEXT, VARCHAR, BPCHAR})
 
 
 @dataclass(slots=True)
 class Prepared:
-    """A statement that the client has parsed.
+    """A `Prepared` is a statement that the client has parsed.
 
-    sql: its text. text: what the engine runs for it, whose SQL is DuckDB's. translation: how it came to that, if the
-    client speaks another dialect. types: OIDs of its parameters, 0 for one that is not known yet.
-    own: one of PostgreSQL's that the engine lacks. is_literal: it gives the same row each time. is_catalog: it is about
-    PostgreSQL's catalog. has_run: what it reads of that must be filled anew.
-    written: what it writes into columns that take less than DuckDB would say.
+    `sql` is its text, and `text` the DuckDB SQL that the engine runs. `translation` maps between them if the client
+    uses another dialect. `types` holds the parameter OIDs, with 0 for unknown. `own` is the emulation of a PostgreSQL
+    statement that the engine lacks. `written` holds the checks of values against column limits.
+
+    `is_literal` means that it always returns the same row, and `is_catalog` that it reads PostgreSQL's catalog. Once
+    `has_run` is set, those catalog tables must be refreshed before each run.
     """
 
     sql: str
@@ -97,19 +98,19 @@ class Prepared:
     translation: Translation | None = None
     written: Written | None = None
     source: str = ""
-    """The client's text. `resolution` has made `sql` of it, when the session's search path was `path`."""
+    """This is the client's text, which `resolution` turned into `sql` under the search path `path`."""
     path: SearchPath | None = None
     resolution: Translation | None = None
     declared: tuple[int, ...] = ()
-    """The parameter types that the client gave."""
+    """These are the parameter types that the client gave."""
     dialect: Dialect = Dialect.DUCKDB
     catalog: Catalog | None = None
-    """The catalog that it was translated for; None if it depends on none."""
+    """The statement was translated for this catalog. None means that it depends on no catalog."""
     session_state: tuple[object, ...] = ()
-    """What else the translation depends on."""
+    """The translation also depends on this session state."""
 
     def located(self, error: Error) -> Error:
-        """Returns an error of its translation as the client should see it."""
+        """Return an error of the translated statement as the client should see it."""
         if self.translation is not None:
             self.translation.relocate(error)
         if self.resolution is not None:
@@ -131,17 +132,17 @@ class Prepared:
         return True
 
     def forget_columns(self) -> None:
-        """Have it described anew."""
+        """Discard the description, so that the statement is described again."""
         self.described = None
 
     @property
     def has_one_text(self) -> bool:
-        """Whether the engine gets `text` each time, whatever the values."""
+        """Return whether the engine always gets `text`, whatever the parameter values."""
         return not (self.own or self.is_catalog or goes_by_values(self.sql) or NUMERIC in self.text)
 
     @property
     def query(self) -> str:
-        """The text of a query, and nothing of any other statement."""
+        """Return the SQL if the statement is a query, and an empty string otherwise."""
         return self.sql if self.kind is StatementKind.QUERY and self.own is None else ""
 
 
@@ -149,9 +150,10 @@ _P = TypeVar("_P", bound=Prepared)
 
 
 class Preparer(Generic[_P]):
-    """It serves one client.
+    """A `Preparer` prepares and runs the statements of one client.
 
-    make: the class of its statements. find: recognizes the emulated ones. is_console: it is in the database `admin`.
+    `make` is the class of its statements, and `find` recognizes emulated ones. `is_console` is set for the database
+    `admin`.
     """
 
     def __init__(
@@ -167,14 +169,14 @@ class Preparer(Generic[_P]):
         self._is_console = is_console
         self._texts = KnownTexts()
         self.has_caught_up = False
-        """Whether this node is known to have all DDL that was committed before the current series of messages."""
+        """This is set once this node has all DDL that was committed before the current series of messages."""
 
     def prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
     ) -> _P:
-        """Look at one statement. values: as for `translated`. guards_all: as for `written`.
+        """Resolve and translate one statement. `values` is as in `translated`, and `guards_all` as in `written`.
 
-        Raises errors.Error if parameters are open and it could not run.
+        Raises errors.Error if parameter types must be inferred and the statement is invalid.
         """
         if self._is_console:
             return self._prepare_admin(sql)
@@ -213,7 +215,7 @@ class Preparer(Generic[_P]):
         if prepared.is_current(self._state) and self._has_same_names(prepared):
             return prepared
         anew = self._again(prepared, prepared.declared)
-        if anew.types != prepared.types:  # The client encodes its values for the types that it was told.
+        if anew.types != prepared.types:  # The client encodes values for the types it was given.
             anew = replace(self._again(prepared, prepared.types), types=prepared.types)
         if prepared.described is not None and prepared.described.columns and prepared.own is None:
             self.describe(anew)
@@ -249,7 +251,7 @@ class Preparer(Generic[_P]):
             if listed is not None:
                 return self._make(sql, sql, listed.kind, listed.types, listed)
         if short is not None and ZONED.search(sql) is None:
-            # What other rows of literals can change is looked at in the whole text, and nothing else.
+            # Prepare only the first row, and check the whole text just for what further literals can affect.
             one = self._prepare(short, declared)
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
             if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
@@ -341,7 +343,7 @@ class Preparer(Generic[_P]):
         if values and prepared.written is not None and not prepared.written.fits(values):
             return self._again(prepared, prepared.types, values, guards_all=True)
         is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
-        # Only texts are written into a translation, so other values of the declared types would give the same.
+        # Only strings are inlined in a translation, so other values of the declared types cannot change it.
         may_differ = (
             values
             and prepared.own is None
@@ -353,18 +355,18 @@ class Preparer(Generic[_P]):
         return prepared
 
     def in_duckdb(self, sql: str) -> str:
-        """The text that is run for a statement without parameters. Raises errors.Error."""
+        """Return the DuckDB SQL for a statement without parameters. Raises errors.Error."""
         return self.prepare(sql, ()).text
 
     def _prepare_admin(self, sql: str) -> _P:
-        """A statement in the database `admin`. Raises errors.Error for all but admin statements."""
+        """Prepare a statement in the database `admin`. Raises errors.Error for all but admin statements."""
         text = console.translated(sql) if sql else sql
         return self._make(sql, text, classify(text).kind, ())
 
     def _types(
         self, text: str, declared: Sequence[int], is_catalog: bool = False
     ) -> tuple[tuple[int, ...], Described | None]:
-        """The types of a statement's parameters; and what is known of it, if its text alone did not tell."""
+        """Return a statement's parameter OIDs, and its description if one was needed to infer them."""
         count = max(parameter_count(text), len(declared)) if "$" in text or declared else 0
         types = tuple(declared) + (0,) * (count - len(declared))
         if all(duckdb_type(one) is not None for one in types):
@@ -375,7 +377,7 @@ class Preparer(Generic[_P]):
         return tuple(oid if duckdb_type(oid) else pg_type(named(kind)).oid for oid, kind in told), described
 
     def _with_places(self, text: str, types: tuple[int, ...]) -> tuple[int, ...]:
-        """The types, but those of the places where texts were declared for what is read from them, such as bytes."""
+        """Replace declared string types by the types that the parameters' positions require, such as `bytea`."""
         if not _TEXTS.isdisjoint(types):
             places = types_of_texts(self._state.session.context, text)
             return tuple(
@@ -385,7 +387,7 @@ class Preparer(Generic[_P]):
         return types
 
     def known_columns(self, prepared: _P) -> tuple[Column, ...] | None:
-        """The columns of a statement, if they are known without running it or may be told only so."""
+        """Return the result columns if they are known without execution, or else None. DML is described on demand."""
         if prepared.own is not None:
             return prepared.own.describe()
         if prepared.described is None and prepared.kind in DML:
@@ -413,7 +415,7 @@ def is_silent(prepared: Prepared) -> bool:
 
 
 def leaves_nothing(prepared: Prepared) -> bool:
-    """Whether a statement only reads, and nothing of it lasts until the end of a transaction."""
+    """Return whether a statement only reads, and holds nothing until the end of the transaction."""
     if prepared.own is not None:
         return False
     if prepared.kind is StatementKind.EXPLAIN:
@@ -422,7 +424,7 @@ def leaves_nothing(prepared: Prepared) -> bool:
 
 
 def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:
-    """Raise NotSupportedError if a statement gives other columns than the client was told when it was prepared."""
+    """Raise NotSupportedError if the result types differ from those reported when the statement was prepared."""
     told = prepared.described.columns if prepared.described is not None else None
     if told is None or prepared.is_catalog or types_of(told) == types_of(columns):
         return
@@ -431,5 +433,5 @@ def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:
 
 
 def types_of(columns: Sequence[Column]) -> list[str]:
-    """Their types; a NUMERIC without a precision is one, whatever digits it has."""
+    """Return the column types, treating every NUMERIC without a precision as the same type."""
     return ["NUMERIC" if is_unbounded(one.type) else one.type for one in columns]

@@ -1,7 +1,7 @@
-"""`SELECT pg_cancel_backend(12)` and `SELECT pg_terminate_backend(12)`: a statement or a session of another is stopped.
+"""This module emulates `SELECT pg_cancel_backend(12)` and `SELECT pg_terminate_backend(12)`.
 
-They are CANCEL SESSION and KILL SESSION, with the rights that those ask for; a number that no session has is a warning,
-as in PostgreSQL. Leaves to others: calls inside of larger statements, which are refused as functions that do not exist.
+They run as CANCEL SESSION and KILL SESSION, and require the same privileges. An unknown PID causes a warning, as in
+PostgreSQL. Calls inside larger statements are not handled, and fail as undefined functions.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _COMMANDS = {"pg_cancel_backend": "CANCEL SESSION", "pg_terminate_backend": "KIL
 
 
 class Signal(Statement):
-    """Such a call. number: of the process, or the parameter `$1` (None) that has it."""
+    """A `Signal` cancels or terminates a backend. `number` is its PID, or None if the PID is in `$1`."""
 
     def __init__(self, state: PostgresClient, function: str, number: int | None, column: str) -> None:
         self._state = state
@@ -28,11 +28,11 @@ class Signal(Statement):
         self.query = "SELECT CAST($1 AS INTEGER)" if number is None else ""
 
     def describe(self) -> tuple[Column, ...]:
-        """Whether it was done."""
+        """Return the one Boolean column, which reports whether the signal was sent."""
         return (Column(self._column, "BOOLEAN"),)
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Stop it."""
+        """Cancel the target session's statement, or terminate the session."""
         self._state.check_usable()
         given = list(parameters.values()) if isinstance(parameters, dict) else list(parameters or ())
         number = self._number if self._number is not None else next(iter(given), None)
@@ -50,7 +50,7 @@ class Signal(Statement):
 
 
 def find_signal(state: PostgresClient, sql: str) -> Statement | None:
-    """The call in `sql`, if that is all of it; None for all others."""
+    """Return a `Signal` if `sql` consists of just one such call, or else None."""
     words = Words(sql, "")
     words.take("SELECT")
     words.take("PG_CATALOG", ".")

@@ -1,4 +1,4 @@
-"""What a statement of PostgreSQL that the engine lacks looks like to whoever runs it."""
+"""This module defines the interface of emulated PostgreSQL statements, which the engine itself lacks."""
 
 from __future__ import annotations
 
@@ -10,38 +10,38 @@ from .client import PostgresClient
 
 
 class Statement:
-    """One statement, ready to run, any number of times.
+    """A `Statement` is an emulated statement that can be run any number of times.
 
-    query: a text for the engine whose parameters are the statement's; empty if it takes none.
+    `query` is SQL for the engine with the same parameters as the statement. It is empty if there are none.
     """
 
     query = ""
     kind = StatementKind.SETTING
-    """What it counts as, for those that look after transactions."""
+    """Transaction handling treats the statement as being of this kind."""
 
     @property
     def source(self) -> str:
-        """The text that gives its rows, as DuckDB understands it; empty if there is none."""
+        """Return the DuckDB SQL that produces the statement's rows, or an empty string if there is none."""
         return ""
 
     def describe(self) -> tuple[Column, ...]:
-        """The columns of its rows; empty for a statement without rows. Raises errors.Error."""
+        """Return the result columns, which are empty for a statement without rows. Raises errors.Error."""
         return ()
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Run it. Raises errors.Error."""
+        """Execute the statement. Raises errors.Error."""
         refuse_parameters(parameters)
         raise ProgrammingError("this statement cannot be run here", sqlstate="0A000")
 
 
 def refuse_parameters(parameters: Parameters) -> None:
-    """Raise ProgrammingError if there are any."""
+    """Raise ProgrammingError if any parameters were given."""
     if parameters:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
 
 
 class Warned(Statement):
-    """A statement that does nothing but tell the client something."""
+    """This statement only sends a notice to the client."""
 
     def __init__(self, state: PostgresClient, tag: str, warning: Notice) -> None:
         self._state = state
@@ -49,7 +49,7 @@ class Warned(Statement):
         self._warning = warning
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Leave the warning."""
+        """Send the notice."""
         refuse_parameters(parameters)
         self._state.check_usable()
         self._state.tell(self._warning)

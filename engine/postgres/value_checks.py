@@ -1,11 +1,11 @@
-"""What an INSERT, UPDATE or MERGE writes into columns that take less than DuckDB would say.
+"""This module checks the values of an INSERT, UPDATE or MERGE against column limits that DuckDB does not enforce.
 
-A literal is checked when the statement is prepared, a parameter when it has a value, and a computed value by DuckDB,
-for which the statement gets a guard around it. A literal such as 1E+20 for a column of numbers with decimals is written
-out: DuckDB has floating-point numbers for it, and would store their digits.
-Promises: a statement costs a few microseconds more if its table has such a column and it is a plain list of values that
-fit, and nothing if the table has none.
-Leaves to others: what the columns take (`column_bounds.py`), COPY (`proxy/postgres/statements/copy_columns.py`).
+A literal is checked when the statement is prepared, and a parameter when it is bound. A computed value is wrapped in a
+guard that DuckDB evaluates. A literal such as 1E+20 for a decimal column is written out in full, because DuckDB would
+read it as a floating-point number and store inexact digits.
+
+A plain list of values that fit costs a few microseconds more if the table has such a column, and nothing otherwise.
+`column_bounds.py` defines the limits, and `proxy/postgres/statements/copy_columns.py` handles COPY.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ _TARGET = re.compile(
 )
 _VALUES = re.compile(r"\)\s*values\b|\bvalues\s*\(", re.IGNORECASE)
 _UNCERTAIN = re.compile(r"[$*/|:]|[a-z_\"]\s*\(|\d{20}|[.]\d{11}|\d+e|'nan|'[+-]?inf", re.IGNORECASE)
-"""What a list of values has if any of them may have too many digits, or is more than a literal."""
+"""This matches a VALUES list in which a value may have too many digits, or is not a plain literal."""
 _DECIMAL = re.compile(r"DECIMAL\(\d+,(\d+)\)")
 _CAST_PARAMETER = re.compile(rf"([$](\d+)(?:::| AS )){re.escape(NUMERIC)}")
 _WHOLE = frozenset(
@@ -58,9 +58,10 @@ _OF_ARRAYS = frozenset({"ARRAY", "NULL", "[", "]", ",", "-", "+"})
 
 @dataclass(slots=True)
 class Written:
-    """text: of the statement, with guards. parameters: (number from 0, what the column takes to which it goes).
+    """This holds a statement's `text` with its guards, and the checks for its parameters.
 
-    is_guarded: whether the text is another one than the client's, so that no position in it says anything.
+    `parameters` pairs each zero-based parameter number with its column's limit. `is_guarded` means that the text
+    differs from the client's, so error positions are meaningless.
     """
 
     text: str
@@ -75,14 +76,14 @@ class Written:
         return True
 
     def told(self, error: Error) -> Error:
-        """The error of the statement as the client is told of it."""
+        """Return an error of the statement as the client should see it."""
         if self.is_guarded:
             error.position = None
         return named(error)
 
 
 class KnownTexts:
-    """What was found in the texts of one client, which prepares the same ones again and again."""
+    """This class caches the value checks of one client, which prepares the same statements repeatedly."""
 
     def __init__(self) -> None:
         self._version: tuple[object, ...] = ()
@@ -91,7 +92,7 @@ class KnownTexts:
     def written(
         self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
     ) -> Written | None:
-        """As the function of this name, which is asked again when definitions or `round_numeric` have changed."""
+        """Return the cached result of the function `written`. DDL or a change of `round_numeric` clears the cache."""
         if kind not in _WRITES and not _nested_writes(sql, kind):
             return None
         session, rounds = state.session, state.rounds_numeric
@@ -112,10 +113,10 @@ class KnownTexts:
 def written(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
 ) -> Written | None:
-    """What a statement writes into such columns; None if that is nothing that must be looked at.
+    """Return the value checks that a statement needs, or None if it needs none.
 
-    rounds: as in `bound_of`. guards_all: parameters get guards too, instead of being checked by `Written.fits`.
-    Raises DataError for a literal that would lose something.
+    `rounds` is as in `bound_of`. With `guards_all`, parameters get guards too, instead of being checked by
+    `Written.fits`. Raises DataError for a literal that does not fit.
     """
     guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
     text, parameters = sql, []
@@ -153,7 +154,7 @@ def _of_write(
         for one in target.columns
         if one.declared and (bound := bound_of(one, rounds=rounds))
     }
-    if bounds and kind is StatementKind.UPDATE:  # It has to name the columns that it changes.
+    if bounds and kind is StatementKind.UPDATE:  # An UPDATE must name the columns that it changes.
         text = folded(sql)
         bounds = {name: bound for name, bound in bounds.items() if name in text or '"' in name}
     has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
@@ -164,7 +165,7 @@ def _of_write(
 
 @dataclass(frozen=True, slots=True)
 class _Target:
-    """The table that is written to. table: that of the catalog; None for a temporary one."""
+    """This is the target of a write. `table` is its catalog entry, or None for a temporary table."""
 
     name: str
     columns: tuple[Column, ...]
@@ -177,7 +178,7 @@ def _target(session: ClientSession, sql: str) -> _Target | None:
         named_at = name_at(significant(found[1]), 0)
         name = None if named_at is None else named_at[0]
     else:
-        parts = parse_insert(sql) or parse_change(sql)  # It begins with a WITH.
+        parts = parse_insert(sql) or parse_change(sql)  # The statement begins with WITH.
         name = None if parts is None else parts.name if isinstance(parts, InsertParts) else parts.target
     if name is None:
         return None
@@ -185,14 +186,14 @@ def _target(session: ClientSession, sql: str) -> _Target | None:
     if len(name) == 1 and name[0].lower() in context.temporaries:
         return None if _is_plain(sql, {}) else _temporary(context.connections.gateway, name[0])
     table = context.gateway.find_listed(name)
-    if table is None:  # Another node of the cluster may have made it just now.
+    if table is None:  # Another node may have just created the table.
         session.catch_up()
         table = context.gateway.find_listed(name)
     return None if table is None else _Target(table.name, table.columns, table)
 
 
 def _temporary(connection: duck.Connection, name: str) -> _Target:
-    """Of a temporary table nobody keeps what was declared, but a NUMERIC without a precision is known by its type."""
+    """Describe a temporary table. Its declared types are not recorded, so only a plain NUMERIC is recognized."""
     described = duck.rows(connection, f"DESCRIBE temp.{quote_identifier(name)}")
     columns = (
         Column(str(row[0]), str(row[1]), "numeric" if str(row[1]) == NUMERIC else "") for row in described
@@ -201,7 +202,7 @@ def _temporary(connection: duck.Connection, name: str) -> _Target:
 
 
 def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
-    """Whether it is an INSERT of literals none of which can be too long."""
+    """Return whether the statement is an INSERT of literals, none of which can be too long."""
     values = _VALUES.search(sql)
     if values is None or _UNCERTAIN.search(sql, values.end()) is not None:
         return False
@@ -211,9 +212,9 @@ def _is_plain(sql: str, bounds: dict[str, Bound]) -> bool:
 
 
 def with_digits(text: str, values: Sequence[Any] | None) -> str:
-    """The text, in which numbers that were declared NUMERIC, and may be anything there, keep all of their digits.
+    """Adjust the NUMERIC casts of parameters so that these values keep all their digits.
 
-    Raises DataError for one that has more than there are.
+    Raises DataError for a value that exceeds the maximum precision.
     """
     if not values or NUMERIC not in text:
         return text
@@ -226,7 +227,7 @@ def with_digits(text: str, values: Sequence[Any] | None) -> str:
 
 
 class _Writing:
-    """One statement, while it is looked at."""
+    """This class collects the guards and parameter checks of one statement."""
 
     def __init__(
         self, session: ClientSession, sql: str, target: _Target, bounds: dict[str, Bound], *, guards_all: bool
@@ -240,10 +241,10 @@ class _Writing:
         self._edits: list[Edit] = []
         self._parameters: list[tuple[int, Bound]] = []
         self._known: frozenset[str] = frozenset()
-        """Folded names that mean numbers with few decimals, or the table that has them."""
+        """These folded names are safe in a sum: numeric columns with few decimals, and their table."""
 
     def result(self, kind: StatementKind) -> Written:
-        """What is found in it."""
+        """Analyze the statement and return its checks."""
         if kind is StatementKind.INSERT:
             parts = parse_insert(self._sql)
             if parts is not None:
@@ -279,11 +280,11 @@ class _Writing:
                 self._assign(*assigned, self._sql.rindex(parts.tail))
 
     def _select(self, parts: InsertParts, start: int) -> None:
-        """An INSERT of a query: its columns are guarded whose types can have more than the table's."""
+        """Guard the columns of an INSERT … SELECT whose types can exceed the target's limits."""
         try:
             described = self._session.describe(parts.query, [None] * parameter_count(parts.query))
         except Error:
-            return  # It is told when it runs.
+            return  # The error is reported when the statement runs.
         found = described.columns or ()
         listed = tuple(column.name for column in found) if parts.by_name else parts.columns
         names = listed or self._all_columns(len(found))
@@ -315,7 +316,7 @@ class _Writing:
                 self._write_out(value.text, value.offset + offset)
 
     def _write_out(self, text: str, start: int) -> None:
-        """A number with an exponent, or an array of such, with all of its digits."""
+        """Expand a number in exponent notation, or an array of such numbers, to all its digits."""
         lexemes = significant(text)
         if all(lexeme.kind is Kind.NUMBER or lexeme.text.upper() in _OF_ARRAYS for lexeme in lexemes):
             for lexeme in lexemes:
@@ -324,13 +325,13 @@ class _Writing:
                     self._edits.append(Edit(start + lexeme.start, start + lexeme.end, digits))
 
     def _one(self, bound: Bound, text: str, start: int) -> None:
-        """A value for such a column."""
+        """Check one value against a limit, or wrap it in a guard."""
         lexemes = significant(text)
         if not self._is_checked(bound, text, lexemes, start):
             self._edits.append(Edit(start, start + len(text), bound.guarded(text)))
 
     def _is_checked(self, bound: Bound, text: str, lexemes: list[Lexeme], start: int) -> bool:
-        """Checks a value or notes its parameters, if that is possible. Returns False if it needs a guard."""
+        """Check a value or record its parameters, if possible. Return False if it needs a guard."""
         if self._guards_all and any(lexeme.kind is Kind.PARAMETER for lexeme in lexemes):
             return False
         if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
@@ -363,7 +364,7 @@ class _Writing:
         return not bound.length
 
     def _is_harmless(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
-        """Whether a sum has no more decimals than its parts, which have few. Parameters in it are noted."""
+        """Return whether an expression only adds or subtracts values with few decimals, and record its parameters."""
         if bound.length or not all(
             lexeme.kind in (Kind.NUMBER, Kind.PARAMETER)
             or (lexeme.kind is Kind.SYMBOL and lexeme.text in _HARMLESS)
@@ -379,12 +380,12 @@ class _Writing:
         return True
 
     def _know(self) -> None:
-        """From now on names mean columns of the table."""
+        """Treat names as columns of the target table from now on."""
         numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
         self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))
 
     def _all_columns(self, count: int) -> tuple[str, ...]:
-        """The columns that a list without names fills."""
+        """Return the columns that an INSERT without a column list fills."""
         table = self._target.table
         if table is not None and count != len(table.columns):
             from ..gateway.columns import insertable_columns
@@ -405,7 +406,7 @@ def _is_cut_by(cast: Sequence[Lexeme], bound: Bound) -> bool:
 
 
 def _symbols(lexemes: Sequence[Lexeme]) -> set[str]:
-    """Those outside of the modifiers of a type, at which a larger expression is known."""
+    """Return the operators outside a type's modifiers, which indicate a larger expression."""
     depth, found = 0, set()
     for lexeme in lexemes:
         depth -= lexeme.text == ")"
@@ -416,7 +417,7 @@ def _symbols(lexemes: Sequence[Lexeme]) -> set[str]:
 
 
 def _fits(bound: Bound, duckdb_type: str) -> bool:
-    """Whether every value of a type fits into a column."""
+    """Return whether every value of a type fits into a column."""
     if bound.length:
         return False
     found = _DECIMAL.fullmatch(duckdb_type)

@@ -1,8 +1,7 @@
-"""When a commit is acknowledged: for how many replicas its session waits beyond those of a quorum.
+"""This module decides how many replicas, beyond the quorum, must have a commit before it is acknowledged.
 
-The cluster has a mode, and each table may have one of its own. A commit that has changed several tables waits for as
-much as the strictest of them asks.
-Leaves to others: the quorum, which every commit needs that is not asynchronous (`journal.py`).
+The cluster has a replication mode, which each table may override. A commit that changes several tables uses the
+strictest of their modes. `journal.py` waits for the quorum, which all but asynchronous commits need.
 """
 
 from __future__ import annotations
@@ -15,26 +14,27 @@ from ..settings import CLUSTER_SETTINGS, ReplicationMode, replication
 
 @dataclass(slots=True)
 class Acknowledging:
-    """The rule, as one node goes by it. Modes are texts such as `semi sync (2)`; an empty one is the cluster's.
+    """This is a node's acknowledgment policy. Modes are strings such as `semi sync (2)`.
 
-    mode: the cluster's. is_there: whether a node, by its number, is heard from; for others nobody waits.
+    An empty mode stands for `mode`, the cluster's default. `is_there` reports whether a node is reachable; commits do
+    not wait for unreachable nodes.
     """
 
     mode: str = CLUSTER_SETTINGS["replication_mode"].default
     is_there: Callable[[int], bool] = lambda _: True
 
     def is_asynchronous(self, modes: Collection[str]) -> bool:
-        """Whether a commit need only be durable on the primary that has changed tables of these modes."""
+        """Return whether a commit to tables with these modes need only be durable on the primary."""
         return all(mode is ReplicationMode.ASYNC for mode, _ in self._read(modes))
 
     def is_met_by(self, replicas: int, modes: Collection[str]) -> bool:
-        """Return whether any so many replicas are enough for these modes."""
+        """Return whether this number of replicas always satisfies the modes."""
         return all(
             mode is not ReplicationMode.SYNC and asked <= replicas for mode, asked in self._read(modes)
         )
 
     def has_enough(self, index: int, matches: Mapping[int, int], modes: Collection[str]) -> bool:
-        """Whether it may be acknowledged. matches: up to which index each of the other nodes has the log."""
+        """Return whether enough replicas have the entry at `index`. `matches` holds each peer's match index."""
         there = [match for number, match in matches.items() if self.is_there(number)]
         having = sum(match >= index for match in there)
         asked = self._read(modes)

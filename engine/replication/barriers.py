@@ -1,12 +1,11 @@
-"""Reads that must include whatever was committed anywhere when they began.
+"""This module implements read barriers, by which a read sees every commit that was acknowledged before it began.
 
-Who leads tells the index that a read has to wait for (ReadIndex); reads that come while a question is on its way share
-the next one. On the primary the answer also serves for a moment: followers that have just heard their leader elect no
-other, so until their patience is over nobody else can have committed anything. How patient they are is a setting of the
-cluster, of which some nodes hear later than others; so the primary relies on the least that can be set.
+The leader supplies the index that a read must wait for (ReadIndex). Reads that arrive while a request is in flight
+share the next one. On the primary, a reply also grants a short lease: followers that have just heard from their leader
+elect no other until their election timeout expires. That timeout is a cluster setting whose changes reach nodes at
+different times, so the lease assumes its minimum.
 
-Promises: `index` gives an index that is not less than that of any commit acknowledged before the call.
-Leaves to others: waiting until that index is applied (`journal.py`).
+`index` returns at least the index of every commit acknowledged before the call. `journal.py` waits until it is applied.
 """
 
 from __future__ import annotations
@@ -27,18 +26,18 @@ from ..errors import OperationalError
 from ..settings import FAILURE_TIMEOUT_LEAST_MS
 
 _ATTEMPT_S = 0.5
-"""After how long without an answer a question is asked once more. An answer to the first time is as good."""
+"""An unanswered request is repeated after this long. A reply to any attempt is valid."""
 _BUSY_S = 2.0
-"""How long a primary that is known may take to answer, though whoever asks would wait for less without one."""
+"""A known primary gets this long to reply, even if the caller's timeout is shorter."""
 _LOOK_S = 0.05
 _PAUSE_S = 0.02
-"""Between questions that were refused at once, as they are while leaders change."""
+"""This is the pause after a request that was rejected at once, as happens during a leader change."""
 LEASE_S = 0.75 * FAILURE_TIMEOUT_LEAST_MS / 1000
-"""For how long an answer serves. Followers count ticks, of which the first may come at once, and clocks differ."""
+"""A lease lasts this long. The margin covers clock drift, and a follower's first tick coming at once."""
 
 
 class _Question:
-    """Asked by many together, perhaps several times. index: the answer; None if there was none."""
+    """This is a ReadIndex request that several reads share. `index` is the reply, or None if there was none."""
 
     __slots__ = ("asked_s", "index", "over", "tried_s")
 
@@ -49,22 +48,23 @@ class _Question:
 
 
 class Barriers:
-    """Safe for threads; `answered`, `ticked` and `ended` are called by the driver's."""
+    """This class issues read barriers and is thread-safe. The driver calls `answered`, `ticked` and `ended`."""
 
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._guard = threading.Lock()
         self._next: _Question | None = None
         self._asked: dict[int, _Question] = {}
-        # Random, so that an answer to a question from before a restart is not taken for one to a question of today.
+        # The start is random, so that a reply from before a restart cannot match a new request.
         self._context = secrets.randbits(62)
         self._lease_term = 0
         self._lease_until_s = -math.inf
 
     def index(self, timeout_s: float) -> int:
-        """What a read that begins now must wait for. Raises OperationalError (57P03) if nobody can tell in time.
+        """Return the index that a read starting now must wait for.
 
-        timeout_s: 0 for who cannot wait at all.
+        Raises OperationalError (57P03) if no leader replies in time. A `timeout_s` of 0 means that the caller cannot
+        wait.
         """
         begun_s = time.monotonic()
         question: _Question | None = None
@@ -91,27 +91,26 @@ class Barriers:
         )
 
     def _may_come(self, timeout_s: float, waited_s: float) -> bool:
-        """Whether an answer is worth waiting for that is late: asked anew each time, a busy primary never gives one."""
+        """Return whether to wait for a late reply. A busy primary would never answer fresh requests in time."""
         is_led = self._driver.status().leader is not None
         return timeout_s > 0 and waited_s < _BUSY_S and is_led and not interruption.is_asked_to_stop()
 
     def leads_for_sure(self) -> bool:
-        """Whether this node leads, and nobody else can before this was asked. It may not have applied yet what others
-        committed before it led."""
+        """Return whether this node holds the leader lease. It may not have applied earlier terms' commits yet."""
         left_s = self._lease_until_s - since_boot_s()
         if left_s <= 0 or self._lease_term != self._driver.status().term:
             return False
         if left_s < LEASE_S * 2 / 3 and not self._asked:
-            self._ask()  # So that the next reads need not wait.
+            self._ask()  # Renew early, so that the next reads need not wait.
         return True
 
     def give_up_lease(self) -> None:
-        """The node is about to hand over. As long as it leads in this term, it asks for each read from now on."""
+        """Drop the lease before a leadership transfer. For the rest of this term, each read uses ReadIndex."""
         self._lease_until_s = -math.inf
         self._lease_term = -1
 
     def _ask(self) -> _Question:
-        """The question that will be asked next."""
+        """Return the next request to be sent, scheduling it if it is new."""
         with self._guard:
             question, is_new = self._next, self._next is None
             if question is None:
@@ -139,7 +138,7 @@ class Barriers:
             question.over.set()
 
     def answered(self, reads: Iterable[ReadState]) -> None:
-        """The leader has told indexes."""
+        """Complete the requests that the leader has answered, and renew the lease."""
         for read in reads:
             question = self._asked.pop(read.context, None)
             if question is None:
@@ -152,7 +151,7 @@ class Barriers:
             question.over.set()
 
     def ticked(self, status: Status) -> None:
-        """Give up questions that were lost; once another node leads, rely on the next lease again."""
+        """Expire lost requests, and allow leases again once this node has lost the leadership."""
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
@@ -160,7 +159,7 @@ class Barriers:
             self._asked.pop(context).over.set()
 
     def ended(self) -> None:
-        """There will be no more answers."""
+        """Fail all pending requests, because the driver has stopped."""
         with self._guard:
             left = [*self._asked.values(), *([self._next] if self._next else [])]
             self._asked.clear()

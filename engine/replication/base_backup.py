@@ -1,13 +1,13 @@
-"""The files of a node: made new for a new cluster, or copied from a node that runs.
+"""This module creates a node's files, either empty for a new cluster or as a base backup of a running node.
 
     {"index": …, "term": …, "membership": …, "files": [[name, bytes], …]}    a line of JSON, then the files' content
 
-A shard's file changes only when a checkpoint is written, so the copy is taken while there are none; commits go on. Each
-file has everything up to `index` at least, and the log has what comes behind it. One is written just before: the other
-node may need the files because it cannot run again what the log says.
+A shard file changes only at checkpoints, so these are blocked during the copy while commits continue. Each file has at
+least everything up to `index`, and the Raft log has the rest. A checkpoint is written just before the copy, because the
+receiver may need the files precisely because it cannot replay the log.
 
-Promises: `fetch` leaves a directory that opens, or none. What is there is replaced only when all has come.
-Leaves to others: bringing the pieces to the other node (`duckraft.proxy.node`), opening the files (`replica.py`).
+`fetch` leaves either a valid directory or none, and replaces existing files only once everything has arrived.
+`duckraft.proxy.node` transfers the stream, and `replica.py` opens the files.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _PIECE_BYTES = 1 << 20
 
 
 def found(path: Path, cluster: str, number: int, shards: int | None) -> None:
-    """Make the files of the first node of a cluster, with an empty database. Raises errors.Error."""
+    """Create the files of a cluster's first node, with an empty database. Raises errors.Error."""
     new = empty_beside(path)
     CatalogStore(new).create(Catalog(uuid.uuid4().hex, 1, shards or DEFAULT_SHARDS))
     first = Snapshot(0, 0, Membership(frozenset({number})), b"")
@@ -50,16 +50,16 @@ def found(path: Path, cluster: str, number: int, shards: int | None) -> None:
 
 
 def send(replica: Replica) -> Iterator[bytes]:
-    """The files of a node that runs, in pieces."""
+    """Yield a base backup of a running node in chunks."""
     gateway = replica.gateway
     directory = gateway.directory
     if directory is None:
         raise OperationalError("an in-memory database has no files")
     for store in list(gateway.transactions.stores.values()):
-        with suppress(Error):  # The files are good without, too.
+        with suppress(Error):  # The files are valid without this checkpoint too.
             store.checkpoint()
     with ExitStack() as held:
-        with gateway.write_lock:  # No shard is added meanwhile.
+        with gateway.write_lock:  # Keep shards from being added.
             for store in gateway.transactions.stores.values():
                 held.enter_context(store.without_checkpoints())
             snapshot = replica.journal.driver.snapshot()
@@ -89,7 +89,7 @@ def send(replica: Replica) -> Iterator[bytes]:
 
 
 def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> None:
-    """Put the files that another node has sent into a directory, in the place of what is there. Raises errors.Error."""
+    """Replace a directory by the base backup that another node sends. Raises errors.Error."""
     arriving = _Arriving(pieces)
     new = empty_beside(path)
     try:
@@ -112,14 +112,14 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
             f"could not receive a base backup from the other node: {error}", sqlstate="08P01"
         ) from None
     except OSError as error:
-        shutil.rmtree(new, ignore_errors=True)  # Others may need the room.
+        shutil.rmtree(new, ignore_errors=True)  # Free the disk space.
         raise file_error(error, f'cannot write the base backup to "{new}"') from None
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=snapshot).close()
     put_in_place(new, path)
 
 
 def forget_old(path: Path) -> bool:
-    """Remove the files that were set aside to make room for those of another node; whether there were any."""
+    """Remove the files that `set_aside` retained, and return whether any were removed."""
     old = _old(path)
     if not old.exists():
         return False
@@ -128,7 +128,7 @@ def forget_old(path: Path) -> bool:
 
 
 def set_aside(path: Path) -> None:
-    """Another node is to send its files. These are kept until they have come, if there is room for both."""
+    """Move a node's files aside before a base backup. They are retained until it arrives, if space allows."""
     forget_old(path)
     path.rename(_old(path))
 
@@ -138,7 +138,7 @@ def _old(path: Path) -> Path:
 
 
 def _check_room(new: Path, size_bytes: int) -> None:
-    """Raise OperationalError (53100) now, and not when most has come."""
+    """Raise OperationalError (53100) before the transfer if there is not enough disk space."""
     free_bytes = shutil.disk_usage(new).free
     if free_bytes < size_bytes:
         shutil.rmtree(new, ignore_errors=True)
@@ -150,7 +150,7 @@ def _check_room(new: Path, size_bytes: int) -> None:
 
 
 class _Arriving:
-    """Pieces of any length, read as a line and then by bytes."""
+    """This class reads a header line and then byte ranges from chunks of any size."""
 
     def __init__(self, pieces: Iterable[bytes]) -> None:
         self._pieces = iter(pieces)
@@ -177,7 +177,7 @@ class _Arriving:
 
 
 def empty_beside(path: Path) -> Path:
-    """An empty directory beside `path`, with the folders of a database."""
+    """Create an empty staging directory next to `path`, with the subdirectories of a database."""
     new = path.with_name(f"{path.name}.new")
     try:
         if new.exists():
@@ -190,7 +190,7 @@ def empty_beside(path: Path) -> Path:
 
 
 def put_in_place(new: Path, path: Path) -> None:
-    """Have what `empty_beside` has made take the place of `path`, durably. Raises OperationalError."""
+    """Durably replace `path` by the directory from `empty_beside`. Raises OperationalError."""
     old = _old(path)
     try:
         sync_directory(new / SHARDS_NAME)

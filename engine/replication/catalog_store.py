@@ -1,7 +1,7 @@
-"""The catalog of a node: a change is in the cluster's log before it is in this node's file.
+"""This module stores a node's catalog. Each change is committed to the Raft log before it reaches the file.
 
-Promises: what `save` has returned for is committed in the cluster and durable here.
-Leaves to others: the file (`catalog/store.py`), other nodes' changes (`replica.py` calls `keep` with them).
+When `save` returns, the change is committed in the cluster and durable on this node. `catalog/store.py` writes the
+file, and `replica.py` passes other nodes' changes to `keep`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from .records import PROGRESS, Kind, Record
 
 
 class ClusterCatalogStore(CatalogStore):
-    """position: up to where in the cluster's log the file has all changes."""
+    """This store replicates the catalog. The file has all changes up to the Raft log index `position`."""
 
     def __init__(self, directory: Path, journal: Journal) -> None:
         super().__init__(directory)
@@ -26,13 +26,13 @@ class ClusterCatalogStore(CatalogStore):
         self._kept: Catalog | None = None
 
     def load(self) -> Catalog:
-        """As `CatalogStore.load`."""
+        """Load the catalog as `CatalogStore.load` does, and record its position."""
         catalog = super().load()
         self.position = catalog.position
         return catalog
 
     def save(self, catalog: Catalog) -> None:
-        """Have a change committed, and keep it. Raises errors.Error; NotPrimaryError where it cannot be made."""
+        """Commit a catalog to the Raft log and store it. Raises errors.Error, or NotPrimaryError on a replica."""
         is_progress = self._kept is not None and _without_tasks(self._kept) == _without_tasks(catalog)
         record = Record(Kind.CATALOG, PROGRESS if is_progress else "", data=encode(catalog))
         index = self._journal.append(record)
@@ -51,7 +51,7 @@ class ClusterCatalogStore(CatalogStore):
         self._journal.acknowledge(index)
 
     def keep(self, catalog: Catalog, index: int) -> None:
-        """Keep a change that was committed at an index. Raises as `CatalogStore.save`."""
+        """Store a catalog that was committed at `index`. Raises the same errors as `CatalogStore.save`."""
         super().save(replace(catalog, position=index))
         self.position, self._kept = index, catalog
 

@@ -1,8 +1,7 @@
-"""Checksums that a node works out for others: begun by an entry of the replicated log, asked for afterwards.
+"""This module computes a node's checksums. A Raft log entry starts a run, whose result is requested later.
 
-Promises: `begin` takes its moment at once, and never fails whoever applies the log; the work is done in a thread of its
-own, one run after the other. A result may be asked for before its run has begun here.
-Leaves to others: writing the entry, asking the nodes (`Cluster.checksums`).
+`begin` takes its snapshot at once and never fails the replay. Runs execute one at a time in a worker thread. A result
+may be requested before its run has begun on this node. `Cluster.checksums` writes the entry and queries the nodes.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
 KEPT = 8
-"""How many runs are remembered for those who ask late."""
+"""This many results are retained for late requests."""
 
 
 class ChecksumRuns:
-    """The runs of one node. Safe for threads."""
+    """This class manages the checksum runs of one node. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -34,9 +33,9 @@ class ChecksumRuns:
         self._moments: set[Moment] = set()
 
     def begin(self, run: str, position: int) -> None:
-        """Look at the database as it is now, and work its checksums out.
+        """Take a snapshot of the database, and compute its checksums in the background.
 
-        run: a name that no other run has. position: up to where the log is applied.
+        `run` is a unique name, and `position` the index up to which the Raft log is applied.
         """
         result = self._result(run)
         try:
@@ -48,9 +47,9 @@ class ChecksumRuns:
         self._worker.submit(self._work, moment, position, result)
 
     def result(self, run: str, timeout_s: float) -> tuple[int, Checksums]:
-        """The position and the checksums of a run.
+        """Return the position and the checksums of a run.
 
-        Raises what made it fail, or OperationalError (57P03) if it is not done in time.
+        Raises the run's error, or OperationalError (57P03) if it does not finish in time.
         """
         try:
             return self._result(run).result(timeout_s)
@@ -63,11 +62,11 @@ class ChecksumRuns:
             ) from None
 
     def has_ended(self, run: str, wait_s: float) -> bool:
-        """Whether a run has its result, or has failed, within so long."""
+        """Return whether a run finishes or fails within `wait_s`."""
         return bool(wait([self._result(run)], wait_s).done)
 
     def close(self) -> None:
-        """End what runs. To be called before the database is closed, when nothing begins any more."""
+        """Cancel all runs. Call this before closing the database, once no new run can begin."""
         for moment in list(self._moments):
             moment.cancel()
         self._worker.shutdown()

@@ -1,4 +1,4 @@
-"""The errors of a node that is not the primary, or whose files cannot follow the Raft log."""
+"""This module defines the errors of a node that is not the primary, or cannot follow the Raft log."""
 
 from __future__ import annotations
 
@@ -6,18 +6,18 @@ from ..errors import OperationalError
 
 
 class NotPrimaryError(OperationalError):
-    """This node is not the primary, or not any longer. Nothing was changed; the primary takes the same statement."""
+    """This node is not, or no longer, the primary. Nothing was changed, so the primary can retry the statement."""
 
     sqlstate = "57P03"
     retryable = True
 
 
 class BaseBackupNeededError(OperationalError):
-    """The files of this node cannot follow the log any more: another node has to send its own."""
+    """This node's files can no longer follow the Raft log, so it needs a base backup from another node."""
 
 
 def not_primary(why: str) -> NotPrimaryError:
-    """The error for a change that this node cannot make."""
+    """Return the error for a write that this node cannot execute."""
     return NotPrimaryError(
         f"this node is not the primary: {why}",
         hint="Nothing was changed. Retry the statement, which will be forwarded to the primary. See SHOW PRIMARY.",
@@ -36,7 +36,7 @@ def too_few_acknowledged() -> OperationalError:
 
 
 def not_yet_visible() -> OperationalError:
-    """Return the error for a commit that is left to the replay, behind a MARK."""
+    """Return the error for a commit that the replay will apply after a pending MARK."""
     return OperationalError(
         "the change is committed, but is not yet visible: it is waiting for a multi-node query to "
         "take its snapshot",

@@ -1,8 +1,7 @@
-"""A catalog that another node has made takes the place of this node's: what sessions see here follows it.
+"""This module applies a catalog from another node, and updates what local sessions see.
 
-Promises: after `follow` the gateway has the tables, views, macros, types, schemas, sequences and comments of the new
-catalog, and no others. Sequences of a replica are never drawn from.
-Leaves to others: what the shards hold, which comes by the same log (`replay.py`).
+After `follow`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of the new
+catalog. A replica never allocates sequence values. `replay.py` applies the shards' contents from the same Raft log.
 """
 
 from __future__ import annotations
@@ -20,13 +19,13 @@ from ..gateway.showing import hide_gone, make_schemas, show_change
 
 
 def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_shown: bool) -> None:
-    """Save a catalog and put it in force. is_shown: whether sessions see anything yet. Raises errors.Error."""
+    """Save and activate a catalog. `is_shown` says whether the replica serves sessions yet. Raises errors.Error."""
     with gateway.write_lock:
         before = gateway.catalog
         gateway.shard_files.follow(after)
         _finish_logs(gateway, before, after)
         save()
-        # Once for the statements that run meanwhile, and once for the snapshots that are taken meanwhile.
+        # The DDL is recorded twice: for concurrent statements, and for snapshots taken during the change.
         if changed := redefined(before, after):
             gateway.transactions.note_ddl(changed)
         gateway.catalogs.adopt(after)
@@ -36,7 +35,7 @@ def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_sho
         if is_shown:
             show_change(gateway, before)
         else:
-            # What is replayed on the shards may name types, and call macros.
+            # Operations replayed on the shards may name types and call macros.
             hide_gone(gateway, before, replace(before, definitions=after.definitions))
             make_schemas(gateway, after)
             gateway.views.await_definitions(each for each in new if each.kind in ("TYPE", "MACRO"))
@@ -45,9 +44,9 @@ def follow(gateway: Gateway, after: Catalog, save: Callable[[], None], *, is_sho
 
 
 def _finish_logs(gateway: Gateway, before: Catalog, after: Catalog) -> None:
-    """Bring into the shards' files what could not be run again once these definitions are gone.
+    """Checkpoint the shards if log records may depend on objects that are being dropped.
 
-    Where a reader is in the way of that, a crash may make this node take the files of another one.
+    If a reader blocks the checkpoint, a crash may force this node to take a base backup.
     """
     if any(is_named_in_logs(each) for each in before.definitions if each not in after.definitions):
         for store in list(gateway.transactions.stores.values()):
@@ -56,7 +55,7 @@ def _finish_logs(gateway: Gateway, before: Catalog, after: Catalog) -> None:
 
 
 def hide_callable(gateway: Gateway) -> None:
-    """Take away what `show_all` makes first, so that it can begin anew: sequences, and macros that draw from them."""
+    """Drop the sequences and macros that `show_all` creates first, so that it can start over."""
     catalog = gateway.catalog
     left = tuple(each for each in catalog.definitions if not each.kind.startswith("MACRO"))
     hide_gone(gateway, catalog, replace(catalog, definitions=left, sequences=()))

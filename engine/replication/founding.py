@@ -1,9 +1,10 @@
-"""The files of a cluster's first node, made of an embedded database, such as one that was restored.
+"""This module bootstraps a cluster's first node from an embedded database, such as a restored one.
 
-The shards' files note how far they have come in logs that a node does not have. So the journal begins behind the
-highest of these numbers, and no entry of it is taken for one that a shard has already.
-Promises: the source is only read, and nobody has it open meanwhile. The copy has all that it would show.
-Leaves to others: a node with an empty database, and the nodes that join (`base_backup.py`).
+The shard files record their positions in a WAL that the node does not have. The Raft log therefore starts after the
+highest position, so that no entry is mistaken for one already applied.
+
+The source is only read, and is locked during the copy. The copy has all of its committed data. `base_backup.py` handles
+empty databases and joining nodes.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ log = logging.getLogger("duckraft.replica")
 
 
 def check_source(source: Path) -> None:
-    """Raise errors.Error unless a cluster can be founded from a directory now, which may be a restored cluster's."""
+    """Raise errors.Error unless a directory, possibly a restored cluster's, can bootstrap a cluster now."""
     with _open(home_in(source)) as home:
         used = groups_used(CatalogStore(home.path).load())
     there = {
@@ -64,9 +65,9 @@ def found_from(
     threads: int | None = None,
     memory_limit: str | None = None,
 ) -> None:
-    """Make the files of the first node of a cluster, with a copy of a database. Raises errors.Error.
+    """Create the files of a cluster's first node from a copy of a database. Raises errors.Error.
 
-    shards: of new tables that name none; None for as many as in the source.
+    `shards` is the default shard count for new tables; None keeps that of the source.
     """
     new = empty_beside(path)
     try:
@@ -103,7 +104,7 @@ def _open(source: Path) -> DataDirectory:
 
 
 def _copy(source: Path, new: Path) -> None:
-    """Raises errors.Error, OSError."""
+    """Copy the catalog, the shards and the WAL. Raises errors.Error or OSError."""
     with _open(source):
         shutil.copy(source / CATALOG_NAME, new)
         for name in (SHARDS_NAME, LOGS_NAME):
@@ -115,7 +116,7 @@ def _copy(source: Path, new: Path) -> None:
 
 
 def _copy_file(source: str, target: str) -> None:
-    """Raises OperationalError: `copytree` would go on behind an OSError, and tell of it without its number."""
+    """Copy a file. Raises OperationalError, since `copytree` would continue after an OSError and lose its errno."""
     try:
         shutil.copy(source, target)
     except OSError as error:
@@ -123,7 +124,7 @@ def _copy_file(source: str, target: str) -> None:
 
 
 def _leave_behind(new: Path) -> None:
-    """Take from a copy's catalog what belongs to the source alone. A trial must not write into its archive."""
+    """Clear the log position and archive in a copy's catalog. The copy must not write to the source's archive."""
     store = CatalogStore(new)
     catalog = store.load()
     if catalog.archive.location:

@@ -1,14 +1,11 @@
-"""The log of a cluster, as the engine of one node uses it: what is committed, and who brings it into this node's files.
+"""This module is a node's interface to the Raft log. It tracks what is committed, and which thread applies it.
 
-On the primary, a session appends a record, waits until it is committed, and then applies it itself: it has the changes
-in an open DuckDB transaction. All else that is committed comes out of `take`, for the replay. So a session may still
-learn what became of its commit on a node that was the primary.
+On the primary, a session appends a record, waits for its commit, and applies it from its open DuckDB transaction. It
+can learn the outcome even after a failover. `take` hands all other committed records to the replay.
 
-Promises: every committed record is applied here once, by the session that waits for it or by the replay, and none is
-replayed before those that it may build on. `wait` tells the truth: the record is committed, or it never will be, or
-nobody knows in time, and then the replay gets it if it is committed after all. `position` never goes back.
-Leaves to others: consensus (`raft`), what records do (`replay.py`), reads (`barriers.py`), how many
-replicas must have a commit (`acknowledging.py`), when the log is compacted (`replica.py`).
+Each committed record is applied once, and never before those that it may depend on. If `wait` times out and the record
+commits after all, the replay applies it. `position` never decreases. See `raft` for consensus, `replay.py` for applying
+records, `barriers.py` for reads, `acknowledging.py` for replication modes, and `replica.py` for compaction.
 """
 
 from __future__ import annotations
@@ -36,27 +33,27 @@ from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, ti
 from .ticket import Ticket
 
 OUTCOME_S = 10.0
-"""How long a session waits to learn what became of its commit."""
+"""A session waits at most this long for the outcome of its commit."""
 _ELECTIONS = 4
-"""For how many of the followers' patiences a session waits so while nobody leads: elections take one or two."""
+"""Without a leader, a session waits this many election timeouts. An election takes one or two."""
 _ROOM_S = 0.005
-"""How long to let others be committed when too much is under way."""
+"""An append pauses this long when too much data is uncommitted."""
 _UNDER_WAY_BYTES = 2 << 20
-"""Of loads that are not committed yet: a commit that comes then waits for so much, and for one record of a load."""
+"""Loads pause above this many uncommitted bytes, so a commit waits for at most this plus one load record."""
 _LOOK_S = 0.002
-"""How often to look whether more replicas have a commit."""
+"""A commit polls for more replica acknowledgments at this interval."""
 _MOVING_S = 2.0
-"""How long to wait for what is being replayed: whoever asks anew would ask for more each time."""
+"""A reader waits this long for a replay that is progressing, since each retry would need a later index."""
 _COUNTED = 10_000
-"""How many entries are looked at to tell how much a replica lacks, ten times a second."""
+"""About this many entries are sampled to estimate a replica's lag, ten times a second."""
 SETTINGS = Settings(trailing_entries=50_000, trailing_bytes_max=64 << 20)
-"""A node that starts again, or was cut off for a minute, should not need a copy of the whole database."""
+"""A node that restarts, or was unreachable for a minute, should not need a base backup."""
 
 
 class Journal:
-    """Running between `start` and `close`. Safe for threads.
+    """The journal runs between `start` and `close`, and is thread-safe.
 
-    on_status: told whenever time passes or the status changes, by a thread that must not be kept.
+    `on_status` is called on each tick and status change, and must not block.
     """
 
     def __init__(
@@ -74,73 +71,75 @@ class Journal:
         self.pacing = Pacing()
         self._on_status = on_status
         self.appending = threading.RLock()
-        """Held by whoever appends, so that the parts of a record are neighbours, or commits that are applied together:
-        a MARK between them would wait for the first, and the first for the others."""
+        """This lock keeps the parts of a record adjacent, and also commits that are applied together.
+
+        A MARK between those would deadlock: it waits for the first, which waits for the others.
+        """
         self._has_loose_parts = False
-        """Whether the log ends with parts of a record whose last entry was refused."""
+        """This is set if the log ends with parts of a record whose last entry was rejected."""
         self.may_load: Callable[[], bool] = lambda: True
-        """Whether loads may go on, or should wait until replicas have caught up."""
+        """This callback returns False while loads must wait for replicas to catch up."""
         self._loading = threading.Lock()
-        """Held by the load whose turn it is to append, and to wait until it may."""
+        """A load holds this lock while it waits for capacity and appends."""
         self._guard = threading.Lock()
-        """Guards what follows."""
+        """This lock protects the attributes below."""
         self._progress = threading.Condition(self._guard)
-        """Notified when `position`, the status or what is durable has changed."""
+        """This is notified when `position`, the status or the durable index changes."""
         self._work = threading.Condition(self._guard)
-        """Notified when there may be something to replay."""
+        """This is notified when there may be records to replay."""
         self._is_stirred = False
-        """Whether `take` is to return although there is nothing."""
+        """This makes `take` return even without records."""
         self._led_by: tuple[int, int | None] = (0, None)
-        """The term and the leader of the last status."""
+        """This holds the term and leader of the last status."""
         self._tickets: dict[int, Ticket] = {}
         self._applying: dict[int, int] = {}
-        """Committed records that are being applied, by sessions or the replay, and where each begins (see Change)."""
+        """This maps each record that a session or the replay is applying to its `Change.begins_at`."""
         self._todo: deque[Change] = deque()
         self._earlier: dict[str, list[tuple[int, bytes, tuple[bytes, ...]]]] = {}
-        """OPERATIONS of transactions that have not ended: index of the first part, entry, parts."""
+        """This holds the OPERATIONS of open transactions, as (first index, entry, parts)."""
         self._parts: list[Entry] = []
-        """Of a record that has not ended."""
+        """These are the parts of an incomplete record."""
         self._catalogs: set[int] = set()
-        """Committed CATALOGs that are not applied yet."""
+        """These CATALOG records are committed but not yet applied."""
         self._marks: set[int] = set()
-        """MARKs whose turn is still to come: nothing behind them may be shown."""
+        """These MARKs are pending, so no later record may become visible."""
         self._delivered = self._compacted = storage.read().snapshot.index
         self._delivered_term = 0
         self._open_term = 0
-        """The term in which sessions may append; 0 for none."""
+        """Sessions may append in this term, or not at all if it is 0."""
         self._given_up_to = 0
-        """No session may append before everything up to here is applied, or is known to be lost."""
+        """No session may append until everything up to this index is applied or known to be lost."""
         self._durable = 0
         self._has_diverged = False
         self.led_s = time.monotonic()
-        """When a leader was known last. It stands still while the disk of the log hangs, as all that is known does."""
+        """A leader was last known at this time. Like all status, it stalls while the log's disk hangs."""
         self._compaction: int | None = None
         self._failure: Error | None = None
         self.size_bytes = self.size_entries = 0
-        """What was committed since the log was compacted."""
+        """These count what was committed since the last compaction."""
         self.clock = clock or LogClock()
         self.archived: int | None = None
-        """Up to where an archive does not need the log. Records are dated only if there is one: all nodes read them."""
+        """The archive is done up to this index. Without one, records omit timestamps, so all nodes can read them."""
         self._is_closed = False
         self.settings = settings or SETTINGS
         self.driver = Driver(id_, storage, self, transport, settings=self.settings, tick_s=tick_s)
         self.barriers = Barriers(self.driver)
 
     def start(self) -> None:
-        """Begin to take part."""
+        """Start participating in Raft."""
         self.driver.start()
 
     def close(self) -> None:
-        """Take part no longer; whoever waits is told."""
+        """Stop participating in Raft, and wake all waiters."""
         self.driver.close()
 
     # For sessions on the primary
 
     def append(self, record: Record) -> int:
-        """Put a record into the log; its index. Raises NotPrimaryError.
+        """Append a record and return its index. Raises NotPrimaryError.
 
-        Loads wait here for lagging replicas and for earlier records, so that no commit queues behind much.
-        Whoever appends a COMMIT or a CATALOG must `wait` for it, then apply it and say `applied`.
+        Loads wait here for lagging replicas and earlier records, which bounds the queue ahead of a commit. After a
+        COMMIT or CATALOG, the caller must `wait` for the record, apply it, and call `applied`.
         """
         placed: list[Entry] = []
         # No term is opened while a transaction of an earlier one can still get here (`replica.py`).
@@ -151,17 +150,17 @@ class Journal:
             with self._guard:
                 if record.kind in (Kind.COMMIT, Kind.CATALOG):
                     self._tickets[entry.index] = Ticket(entry.term)
-                    if not self._open_term:  # An earlier record was given up meanwhile.
+                    if not self._open_term:  # An earlier record has just been abandoned.
                         self._give_up(entry.index)
                 elif record.kind is Kind.MARK:
-                    self._marks.add(entry.index)  # Now: a commit that waits for nobody could overtake it.
+                    self._marks.add(entry.index)  # Record it now, or an ASYNC commit could overtake it.
 
         with ExitStack() as held:
             if record.kind is Kind.OPERATIONS:
                 held.enter_context(self._loading)
                 self._wait_for_room(term)
             held.enter_context(self.appending)
-            if self._has_loose_parts:  # Else they would be taken for parts of this record.
+            if self._has_loose_parts:  # They would be mistaken for parts of this record.
                 self._append(next(encode(Record(Kind.ABORT))), term, lambda _: None)
                 self._has_loose_parts = False
             *parts, last = encode(record, 0 if self.archived is None else self.clock.next_us())
@@ -173,7 +172,7 @@ class Journal:
         return placed[0].index
 
     def _wait_for_room(self, term: int) -> None:
-        """Return when a load may go on, or cannot any more. Nobody else waits meanwhile."""
+        """Wait until a load may continue or must stop. Other appends are not blocked."""
         while (
             (self.driver.uncommitted_bytes() > _UNDER_WAY_BYTES or not self.may_load())
             and self.is_open(term)
@@ -183,7 +182,7 @@ class Journal:
             time.sleep(_ROOM_S)
 
     def need_not_wait(self, index: int) -> None:
-        """The record at an index may be shown and acknowledged once it is durable here; say so before `wait`."""
+        """Let a record be visible and acknowledged once it is locally durable. Call this before `wait`."""
         with self._guard:
             self._tickets[index].may_be_early = True
 
@@ -192,7 +191,7 @@ class Journal:
         return self._loading.locked() or self.driver.uncommitted_bytes() + size_bytes > _UNDER_WAY_BYTES
 
     def when_decided(self, index: int, wake: Wake) -> None:
-        """Have a callback called when the outcome of a record is known, or at once if `wait` does not need that."""
+        """Call `wake` when a record's outcome is known, or at once for an asynchronous commit."""
         ticket = self._tickets[index]
         if ticket.may_be_early:
             wake()
@@ -205,11 +204,10 @@ class Journal:
             return bool(self._tickets[index].committed) and self._is_behind_no_mark(index)
 
     def wait(self, index: int) -> None:
-        """Return when the record at an index is committed, and all MARKs before it were looked at: what they see must
-        not have it.
+        """Wait until a record is committed and all earlier MARKs have taken their snapshots, which must exclude it.
 
-        Raises NotPrimaryError if it never will be, and OperationalError (40003) if nobody knows in time, or a MARK does
-        not have its turn in time: then the replay applies the record behind it.
+        Raises NotPrimaryError if it will never commit. Raises OperationalError (40003) if the outcome or a MARK takes
+        too long; the replay then applies the record if it commits.
         """
         with self._guard:
             ticket = self._tickets[index]
@@ -237,7 +235,7 @@ class Journal:
             raise not_yet_visible()
 
     def _may_be_shown(self, ticket: Ticket, change: Change) -> bool:
-        """Wait for the MARKs before a committed record. If that takes too long, the replay gets it."""
+        """Wait for the MARKs before a committed record. On timeout, leave it to the replay and return False."""
 
         def is_decided() -> bool:
             return ticket.is_overtaken or self._is_closed or self._is_behind_no_mark(change.index)
@@ -256,10 +254,10 @@ class Journal:
         return index <= self._delivered and (is_alone or self.acknowledging.is_met_by(replicas, modes))
 
     def acknowledge(self, index: int, modes: Collection[str] = ()) -> None:
-        """Return when as many replicas have what is committed up to an index as these modes ask for.
+        """Wait until as many replicas have the log up to `index` as these modes require.
 
-        It does so, too, when this node leads no longer: then others have it, and nobody here can tell which; and when
-        the statement is asked to stop. It cannot any more, but need not wait for a replica whose disk hangs.
+        The wait also ends if this node loses the leadership, and so cannot track replicas, or if the statement is
+        canceled. The commit stands, but need not wait for a replica whose disk hangs.
         """
         while (status := self.driver.status()).leads:
             if self._is_closed or interruption.is_asked_to_stop():
@@ -272,9 +270,9 @@ class Journal:
         return all(mark > index for mark in self._marks)
 
     def wait_for_early(self, index: int) -> None:
-        """Return when all is committed that was acknowledged before it was, up to an index.
+        """Wait until all asynchronous commits up to `index` are committed by Raft.
 
-        Raises OperationalError if it is not in time: what no other node has may not come into a file.
+        Raises OperationalError on timeout, because unreplicated data must not reach a shard file.
         """
         with self._progress:
             if not self._progress.wait_for(
@@ -285,7 +283,7 @@ class Journal:
                 )
 
     def leave(self, index: int, record: Record) -> None:
-        """A committed record cannot be applied by its session now: the replay does it, however long that takes."""
+        """Hand a committed record that its session cannot apply to the replay, which keeps trying."""
         *parts, data = encode(record)
         with self._guard:
             self._leave(Change(index, self._applying[index], data, tuple(parts)))
@@ -299,14 +297,14 @@ class Journal:
         self._work.notify_all()
 
     def _give_up(self, first: int) -> None:
-        """Leave a record to the replay, if it is committed after all, and all behind it: they must not overtake it."""
+        """Leave a record to the replay in case it commits, and all later ones, which must not overtake it."""
         self._open_term, self._given_up_to = 0, max([first, *self._tickets])
         for index, ticket in self._tickets.items():
             if index >= first and not ticket.is_early:
                 ticket.told.set()
 
     def applied(self, index: int) -> None:
-        """A record was applied here, and others can see it."""
+        """Record that the entry at `index` is applied and visible on this node."""
         with self._guard:
             self._applying.pop(index, None)
             self._catalogs.discard(index)
@@ -315,10 +313,10 @@ class Journal:
             if self._todo:
                 self._work.notify_all()
         if (status := self.driver.status()).leads and status.matches:
-            self.driver.wake()  # Now others may show it.
+            self.driver.wake()  # Replicas may now make it visible.
 
     def read(self, index: int) -> Record:
-        """OPERATIONS of a transaction that has not ended, by the index of its record."""
+        """Return the OPERATIONS record of an open transaction at `index`."""
         last = self.driver.entry(index)
         if last is None:
             raise InternalError(
@@ -327,10 +325,10 @@ class Journal:
         return decode(last.data, [*self._parts_before(index)][::-1])
 
     def _parts_before(self, index: int) -> Iterator[bytes]:
-        """The parts of the record whose last entry is at an index, latest first."""
+        """Yield the parts of the record whose last entry is at `index`, latest first."""
         while (entry := self.driver.entry(index := index - 1)) is not None:
             if entry.kind is EntryKind.MEMBERSHIP:
-                continue  # Who belongs to the cluster may change between any two.
+                continue  # A membership change can come between any two parts.
             if entry.kind is EntryKind.EMPTY or head_of(entry.data)[0] is not Kind.PART:
                 return
             yield entry.data
@@ -338,7 +336,7 @@ class Journal:
     # For the replay
 
     def take(self, most: int, timeout_s: float) -> list[Change]:
-        """The next records to replay, up to `most`; none if the time is up or it is stirred. `applied` ends each."""
+        """Return up to `most` records to replay, or none after a timeout or `stir`. Call `applied` for each."""
         with self._guard:
             self._work.wait_for(lambda: self._is_stirred or self._may_replay(), timeout_s)
             self._is_stirred = False
@@ -349,7 +347,7 @@ class Journal:
             return taken
 
     def stir(self) -> None:
-        """Have `take` return: whoever replays has something to look at. A new leader or term does so, too."""
+        """Wake the replay thread from `take`, as a new leader or term also does."""
         with self._guard:
             self._stir()
 
@@ -359,33 +357,33 @@ class Journal:
         self._work.notify_all()
 
     def _may_replay(self) -> bool:
-        # What a session applies comes first: it was there when what follows it was made.
+        # Records that sessions are applying come first, because later records may depend on them.
         return bool(self._todo) and all(index > self._todo[0].index for index in self._applying)
 
-    # Where it stands
+    # Progress
 
     @property
     def position(self) -> int:
-        """Everything up to this index is applied here."""
+        """Return the index up to which everything is applied on this node."""
         with self._guard:
             return self._position()
 
     @property
     def committed(self) -> int:
-        """Everything up to this index is committed, as far as this node knows; all is that it has acknowledged."""
+        """Return the commit index known to this node, which covers all that it has acknowledged."""
         with self._guard:
             return self._delivered
 
     @property
     def backlog(self) -> int:
-        """How many entries are committed, as far as this node knows, and not applied here."""
+        """Return the number of entries that are known to be committed but are not applied on this node."""
         with self._guard:
             return self._delivered - self._position()
 
     def wait_applied(self, index: int, timeout_s: float) -> bool:
-        """Wait until everything up to an index is applied here; whether it is.
+        """Wait until everything up to `index` is applied, and return whether it is.
 
-        timeout_s: for how long nothing may come nearer to it, if not 0.
+        `timeout_s` limits the time without progress; 0 does not wait.
         """
         ends_at = time.monotonic() + max(timeout_s, _MOVING_S)
         with self._progress:
@@ -397,7 +395,7 @@ class Journal:
             return True
 
     def wait_defined(self, index: int, timeout_s: float) -> bool:
-        """Wait until every change of the catalog up to an index is applied here; whether it is. Rows may still come."""
+        """Wait until all catalog changes up to `index` are applied, and return whether they are. Rows may lag."""
         with self._progress:
             return self._progress.wait_for(
                 lambda: self._delivered >= index and all(at > index for at in self._catalogs), timeout_s
@@ -408,17 +406,17 @@ class Journal:
         return min([first, *self._applying]) - 1
 
     def is_open(self, term: int) -> bool:
-        """Whether sessions may append in a term."""
+        """Return whether sessions may append in `term`."""
         return self._open_term == term
 
     def leads_for_sure(self) -> bool:
-        """Whether strong reads need not ask anybody: nobody else leads, and what earlier primaries did is applied."""
+        """Return whether strong reads can skip the barrier: the lease is held and earlier terms are applied."""
         return self.barriers.leads_for_sure() and self.is_open(self.driver.status().term)
 
     def open(self, term: int) -> bool:
-        """Let sessions append in a term, if everything is applied here that was committed before it began.
+        """Let sessions append in `term` if all earlier commits are applied, and return whether they may.
 
-        Returns whether they may. What a session has given up in this term has to be applied, too.
+        Records that sessions abandoned in this term must be applied too.
         """
         with self._guard:
             if self._has_all_before(term):
@@ -426,7 +424,7 @@ class Journal:
             return self._open_term == term
 
     def has_all_before(self, term: int) -> bool:
-        """Whether `open` would let sessions append."""
+        """Return whether `open` would let sessions append."""
         with self._guard:
             return self._has_all_before(term)
 
@@ -434,19 +432,19 @@ class Journal:
         return self._delivered_term == term and self._position() == self._delivered >= self._given_up_to
 
     def failure(self) -> Error:
-        """Why it has ended by itself."""
+        """Return the error that stopped the journal."""
         return self._failure or OperationalError(
             self.driver.failure or "the Raft log is closed", sqlstate="58030"
         )
 
     def bytes_after(self, index: int) -> int:
-        """How many bytes the log has behind an index, as far as it was not compacted; about as many, if it is long."""
+        """Return the size of the uncompacted log after `index`, estimated by sampling if it is long."""
         entries = self.driver.entries_after(index)
         step = len(entries) // _COUNTED + 1
         return step * sum(len(entry.data) for entry in entries[::step])
 
     def needed_from(self) -> int:
-        """The index of the first entry that is needed for what is not applied yet."""
+        """Return the index of the first entry that an unapplied record needs."""
         with self._guard:
             waiting = [found[0][0] for found in self._earlier.values()]
             waiting += [part.index for part in self._parts[:1]]
@@ -454,7 +452,7 @@ class Journal:
             return min([self._position() + 1, *self._applying.values(), *waiting])
 
     def compact(self, index: int) -> None:
-        """The files of this node have everything up to an index: the log need not be kept up to there."""
+        """Request compaction of the log up to `index`, which this node's files must already cover."""
         self._compaction = index
         self.driver.wake()
 
@@ -469,10 +467,10 @@ class Journal:
             else:
                 return
 
-    # All below is done by the driver's thread.
+    # The driver's thread calls the methods below.
 
     def installing(self, snapshot: Snapshot) -> None:
-        """Files are not sent by way of the log."""
+        """Reject a Raft snapshot, because files are transferred by base backup."""
         self._failure = BaseBackupNeededError(
             f"this node is missing Raft log entries before {snapshot.index + 1}, which the other nodes no "
             "longer have",
@@ -481,11 +479,11 @@ class Journal:
         raise self._failure
 
     def handing_over(self) -> None:
-        """Others may commit something at any moment."""
+        """Drop the lease, because another node may start committing at any time."""
         self.barriers.give_up_lease()
 
     def deliver(self, ready: Ready) -> None:
-        """Hand out what is committed."""
+        """Pass committed entries to their sessions or to the replay."""
         with self._guard:
             if ready.entries:
                 self._durable = ready.entries[-1].index
@@ -504,7 +502,7 @@ class Journal:
 
     def _deliver(self, entry: Entry) -> None:
         self._delivered, self._delivered_term = entry.index, entry.term
-        self._marks.discard(entry.index)  # Of another term, if this is no MARK.
+        self._marks.discard(entry.index)  # An entry of a later term may have replaced a MARK.
         self.size_entries += 1
         self.size_bytes += len(entry.data)
         if entry.kind is EntryKind.EMPTY:
@@ -550,7 +548,7 @@ class Journal:
             ticket.tell(committed=True)
 
     def _begin_term(self, term: int) -> None:
-        """There is a new primary: nothing will come of what others have begun and not committed."""
+        """Discard what earlier primaries began but did not commit."""
         self._earlier.clear()
         self._parts.clear()
         self._marks = {mark for mark in self._marks if mark < self._delivered}
@@ -562,11 +560,11 @@ class Journal:
                 ticket.tell(committed=False)
 
     def shown(self) -> int | None:
-        """No replica shows what the primary, which reads without asking anybody, does not show yet."""
+        """Return the limit for replicas, which must not show more than the primary's lease reads do."""
         return self.position
 
     def snapshot(self) -> tuple[int, bytes] | None:
-        """The files take the place of the log up to here. They are not in the snapshot."""
+        """Return the requested compaction index, if any. The snapshot is empty, since the files hold the data."""
         index, self._compaction = self._compaction, None
         if index is None or index <= self._compacted:
             return None
@@ -575,14 +573,14 @@ class Journal:
         return index, b""
 
     def ticked(self, status: Status) -> None:
-        """Time has passed, or another node leads, or replicas have more of the log."""
+        """Handle a clock tick, a leader change or replication progress."""
         self.barriers.ticked(status)
         now_s = time.monotonic()
         if status.leader is not None:
             self.led_s = now_s
         with self._guard:
             if self._tickets and now_s - self.led_s > _ELECTIONS * self.driver.silence_s:
-                self._give_up(min(self._tickets))  # Most nodes are gone, and nobody knows for how long.
+                self._give_up(min(self._tickets))  # The quorum is lost indefinitely.
             if self._led_by != (status.term, status.leader):
                 self._led_by = status.term, status.leader
                 self._stir()
@@ -590,7 +588,7 @@ class Journal:
         self._on_status(status)
 
     def ended(self) -> None:
-        """Nothing more will be committed here."""
+        """Wake all waiters, because the driver has stopped."""
         with self._guard:
             self._is_closed = True
             for ticket in self._tickets.values():

@@ -1,8 +1,7 @@
-"""When a replica that nobody reads goes on replaying: DuckDB takes hardly longer for many small commits than for one.
+"""This module pauses replay on a replica without readers, since DuckDB applies many small commits about as fast as one.
 
-Promises: who waits for the replica ends its rest, and there is none for a while behind that. Nothing depends on it but
-how old weak reads are: the log has the commits.
-Leaves to others: replaying (`replay.py`).
+A reader that waits for the replica ends the pause, and prevents new ones for a while. Pausing affects only the
+staleness of weak reads, because the commits are in the Raft log. `replay.py` does the replay.
 """
 
 from __future__ import annotations
@@ -14,17 +13,17 @@ from collections.abc import Callable, Sequence
 from .records import Change
 
 _WANTED_S = 1.0
-"""For so long behind a reader more are expected."""
+"""After a reader has waited, more are expected for this long."""
 _REST_PER_WORK, _LONGEST_REST_S = 5, 1.0
 """Replay then takes a sixth of the time, and a single commit delays the next one by some milliseconds only."""
 TOGETHER = 512
-"""How many records are made one transaction of DuckDB at most. After so many there may be a backlog."""
+"""One DuckDB transaction replays at most this many records. A full batch suggests a backlog."""
 _SMALL_BYTES = 512 << 10
-"""More than this in one turn is worth DuckDB's transactions, and may be a load."""
+"""A larger batch already amortizes its transaction, and may be part of a load."""
 
 
 class Pacing:
-    """That of one replica. One thread rests, any may hurry it."""
+    """This class paces one replica. Only the replay thread pauses, but any thread may wake it."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -32,12 +31,12 @@ class Pacing:
         self._is_wanted = threading.Event()
 
     def hurry(self) -> None:
-        """Somebody needs what is committed."""
+        """End the current pause and prevent new ones for a while, because committed records are needed."""
         self._wanted_until_s = self._clock() + _WANTED_S
         self._is_wanted.set()
 
     def rest_after(self, replayed: Sequence[Change], took_s: float) -> bool:
-        """Let more commits come if these were few and small; whether it has. took_s: to replay them."""
+        """Pause after a small batch that took `took_s`, so that commits accumulate. Return whether it paused."""
         if not 0 < len(replayed) < TOGETHER:
             return False
         self._is_wanted.clear()

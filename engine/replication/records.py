@@ -1,18 +1,18 @@
-"""What the entries of a cluster's log say.
+"""This module encodes and decodes the records of the Raft log.
 
     kind (1 byte), length of the transaction's name (1 byte), the name, then by kind:
     COMMIT      for each shard that the transaction changed: number (4 bytes), length (8 bytes), operations
-    OPERATIONS  shard (4 bytes), operations: what a transaction does before it commits, if that is much
-    ABORT       nothing: the OPERATIONS of this transaction are of no use
-    CATALOG     a catalog as `catalog/store.py` writes it; its name is empty, or `PROGRESS`
-    MARK        a place in the log at which nodes look at themselves, with a name in place of a transaction: nothing for
-                checksums of everything, or which shards are read for a query (`executor/queries/replica_snapshots.py`)
-    PART        the next bytes of a record that is too long for one entry; its last part is an entry of its own kind
+    OPERATIONS  the same layout, for operations that a large transaction logs before its commit
+    ABORT       nothing; it discards the transaction's OPERATIONS
+    CATALOG     a catalog as `catalog/store.py` writes it; its name is empty or `PROGRESS`
+    MARK        a named log position at which nodes take a snapshot; the body is empty for checksums,
+                or lists the shards that a query reads (`executor/queries/replica_snapshots.py`)
+    PART        the next bytes of a record that is too long for one entry; the last entry has the record's kind
 
-`_DATED` in the kind of a record's last entry says that the record's time (8 bytes) follows the name there.
+If the kind of a record's last entry has the `_DATED` bit, the record's timestamp (8 bytes) follows the name.
 
-Promises: a record that was encoded decodes to the same; anything else raises LogDamagedError.
-Leaves to others: what operations mean (`storage/operations.py`), the log itself (`journal.py`).
+Encoding round-trips, and decoding anything else raises LogDamagedError. `storage/operations.py` defines the operations,
+and `journal.py` manages the log.
 """
 
 from __future__ import annotations
@@ -25,11 +25,14 @@ from ..errors import LogDamagedError
 from ..lazy import dataclass
 
 PART_BYTES = 1 << 19
-"""Longer records are cut into parts, so that no entry keeps others waiting for long."""
+"""Longer records are split into parts, so that no entry delays others for long."""
 
 PROGRESS = "progress"
-"""What a CATALOG has for its transaction if it only tells how far tasks are. It defines nothing, so no query waits for
-it: one comes every second, and a replica that is behind would never know that it has all definitions."""
+"""This name marks a CATALOG that only reports task progress.
+
+Queries do not wait for such records: one arrives every second, so a lagging replica would never know that it has all
+DDL.
+"""
 
 _HEAD = struct.Struct("<BB")
 _SHARD = struct.Struct("<iQ")
@@ -38,7 +41,7 @@ _DATED = 0x80
 
 
 class Kind(IntEnum):
-    """The numbers are part of the format."""
+    """These are the record kinds. Their numbers are part of the format."""
 
     COMMIT = 1
     OPERATIONS = 2
@@ -50,9 +53,9 @@ class Kind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """One record. operations: of each shard, by number. data: the bytes of CATALOG, MARK, or PART.
+    """A record has `operations` by shard number, or the `data` of a CATALOG, MARK or PART.
 
-    time_us: of one that was read, when it was put into the log; 0 if that is not known.
+    For a decoded record, `time_us` is when it was appended, or 0 if that is unknown.
     """
 
     kind: Kind
@@ -63,7 +66,7 @@ class Record:
 
 
 def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
-    """The entries that say it; all but the last are parts."""
+    """Yield the log entries for a record. All but the last are PARTs."""
     name = record.transaction.encode("ascii")
     pieces = [record.data]
     for shard, operations in (record.operations or {}).items():
@@ -80,7 +83,7 @@ def encode(record: Record, time_us: int = 0) -> Iterator[bytes]:
 
 
 def head_of(data: bytes) -> tuple[Kind, str]:
-    """The kind and the transaction of the record that an entry holds. Raises LogDamagedError."""
+    """Return the kind and transaction name of an entry. Raises LogDamagedError."""
     try:
         number, length = _HEAD.unpack_from(data)
         return Kind(number & ~_DATED), data[_HEAD.size : _HEAD.size + length].decode("ascii")
@@ -89,7 +92,7 @@ def head_of(data: bytes) -> tuple[Kind, str]:
 
 
 def time_of(data: bytes) -> int:
-    """The time in an entry whose head can be read, in microseconds since 1970; 0 if it has none."""
+    """Return the timestamp of an entry with a valid header, in microseconds since 1970, or 0 if it has none."""
     if not data[0] & _DATED:
         return 0
     start = _HEAD.size + data[1]
@@ -97,7 +100,7 @@ def time_of(data: bytes) -> int:
 
 
 def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
-    """The record that an entry ends. parts: the entries of the parts before it. Raises LogDamagedError."""
+    """Decode a record from its last entry and the preceding `parts`. Raises LogDamagedError."""
     kind, transaction = head_of(data)
     start = _HEAD.size + len(transaction)
     time_us = time_of(data)
@@ -111,7 +114,7 @@ def decode(data: bytes, parts: Sequence[bytes] = ()) -> Record:
 
 
 def unreadable(error: Exception) -> LogDamagedError:
-    """The error for an entry that is none, or one of another version."""
+    """Return the error for an entry that is corrupt or from another version."""
     return LogDamagedError(
         f"could not read a Raft log entry: {error}",
         hint="Another version of duckraft may have written it. Start this node with the same version as the other "
@@ -131,9 +134,10 @@ def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A committed record that is to be applied. earlier: the OPERATIONS of its transaction, as (entry, parts).
+    """This is a committed record that waits to be applied.
 
-    begins_at: the index of the first entry of all these.
+    `earlier` holds its transaction's OPERATIONS as (entry, parts). `begins_at` is the index of the first of all these
+    entries.
     """
 
     index: int
@@ -143,5 +147,5 @@ class Change:
     earlier: tuple[tuple[bytes, tuple[bytes, ...]], ...] = ()
 
     def records(self) -> list[Record]:
-        """What it says, in order. Raises LogDamagedError."""
+        """Decode the earlier records and this one, in order. Raises LogDamagedError."""
         return [decode(data, parts) for data, parts in (*self.earlier, (self.data, self.parts))]

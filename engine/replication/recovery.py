@@ -1,7 +1,7 @@
-"""The recovery of a node's shards after a restart of DuckDB, from the Raft log that the node still has.
+"""This module recovers a node's shards from its Raft log after a restart of DuckDB.
 
-Each shard is brought back to the last commit that counted as visible before. The replica then continues from there, so
-the node keeps its role and its position in the log.
+Each shard is restored to the last commit that was visible before. The replica then continues from there, so the node
+keeps its role and its position in the log.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .journal import Journal
 from .records import Kind, decode, head_of
 
 _Encoded = tuple[bytes, tuple[bytes, ...]]
-"""The last entry of a record, and the parts before it."""
+"""An encoded record is its last entry and the preceding parts."""
 
 
 def recover_shards(gateway: Gateway, directory: DataDirectory, journal: Journal) -> None:
@@ -49,7 +49,7 @@ def recover_shards(gateway: Gateway, directory: DataDirectory, journal: Journal)
 
 
 def commits_in(entries: Iterable[Entry], wanted: Mapping[int, range]) -> Iterator[Commit]:
-    """Yield the commits among the entries of a log. wanted: their indexes, by shard."""
+    """Yield the commits in these log entries whose indexes are `wanted` for their shard."""
     earlier: dict[str, list[_Encoded]] = {}
     parts: list[bytes] = []
     for entry in entries:

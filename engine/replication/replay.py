@@ -1,10 +1,10 @@
-"""What other nodes have committed is brought into this node's shards, in the order of the log.
+"""This module applies other nodes' commits to this node's shards, in log order.
 
-Many commits are made one transaction of DuckDB on each shard that they changed, and become visible on all of these
-together, inside the gate: so a reader here never sees a part of a transaction, and no commit without those before it.
+A batch of commits becomes one DuckDB transaction per shard, and all become visible together inside the commit gate. A
+reader therefore never sees part of a transaction, or a commit without its predecessors.
 
-Promises: a record is applied once, also after a crash: each shard's file says how far it has come.
-Leaves to others: which records are due (`journal.py`), catalogs (`following.py`).
+Each record is applied once, even after a crash, because each shard file records its position. `journal.py` decides
+which records are due, and `following.py` applies catalogs.
 """
 
 from __future__ import annotations
@@ -39,26 +39,26 @@ from .shard_log import ClusterLog
 
 _AGAIN_S = 0.02
 _ROOM_S = 0.2
-"""How often to look whether there is room on the disk again."""
+"""Replay retries at this interval while disk space or memory is short."""
 _DISK_FULL = "53100"
 _MOST_RESTARTS = 3
-"""A record that takes DuckDB down so often is not going to be applied here."""
+"""Replay gives up on a record that has crashed DuckDB this many times."""
 _PATIENCE_S = 30.0
-"""How long to try again what meets the open transactions of sessions that have yet to hear that they lost."""
+"""Replay retries this long on conflicts with transactions that have not yet noticed the failover."""
 
 _DDL_VERBS = ("ALTER", "CREATE", "DROP")
 
 _Operations = Mapping[int, Sequence[tuple[int, bytes]]]
-"""By shard: (index, operations) pairs."""
+"""This maps each shard to its (index, operations) pairs."""
 
 log = logging.getLogger("duckraft.replica")
 
 
 class Replay:
-    """Used by one thread.
+    """This class replays committed records. Only one thread may use it.
 
-    follow: puts a catalog in force. mark: told of each MARK when it has its turn. make_way: told that an open
-    transaction is in the way, or that the disk is. closing: nobody waits for room on the disk once this is set.
+    `follow` applies a catalog, and `mark` handles each MARK in turn. `make_way` is called when an open transaction or a
+    lack of resources blocks the replay. Setting `closing` ends any wait for resources.
     """
 
     def __init__(
@@ -80,15 +80,15 @@ class Replay:
         self._closing = closing
         self._connections: dict[int, duck.Connection] = {}
         self.is_full = False
-        """Whether it waits for room on the disk."""
+        """This is set while the replay waits for disk space."""
         self.took_s = 0.0
-        """How long the last `run` has worked."""
+        """The last `run` spent this long applying records."""
         self._lacks_memory = False
         self._generation = 0
-        """That of the instance to which `_connections` belong."""
+        """This is the generation of the DuckDB instance to which `_connections` belong."""
 
     def run(self, timeout_s: float) -> Sequence[Change]:
-        """Apply what is due, which is returned, or wait for it. Raises errors.Error."""
+        """Wait up to `timeout_s` for records, apply them and return them. Raises errors.Error."""
         changes = self._journal.take(TOGETHER, timeout_s)
         began_s = time.monotonic()
         commits: list[Change] = []
@@ -112,7 +112,7 @@ class Replay:
         return changes
 
     def close(self) -> None:
-        """Give up the connections."""
+        """Close the shard connections."""
         for connection in self._connections.values():
             connection.close()
 
@@ -127,7 +127,7 @@ class Replay:
                 return
 
     def _was_restarted(self) -> bool:
-        """Whether DuckDB has gone down since the last call. If so, it is up again. Raises errors.Error."""
+        """Wait until DuckDB is up, and return whether it has restarted since the last call. Raises errors.Error."""
         generation = self._gateway.transactions.supervisor.wait()
         if generation == self._generation:
             return False
@@ -136,7 +136,7 @@ class Replay:
         return True
 
     def _finds_room_after(self, error: Error) -> bool:
-        """Wait a while if an error says that the disk or the memory is full; whether it is worth trying again."""
+        """Pause after an out-of-disk or out-of-memory error, and return whether to retry."""
         stores = list(self._gateway.transactions.stores.values())
         is_usable = all(store.failure is None for store in stores)
         if error.sqlstate not in (_DISK_FULL, OUT_OF_MEMORY) or not is_usable:
@@ -153,22 +153,25 @@ class Replay:
         return not self._closing.wait(_ROOM_S)
 
     def _commit(self, changes: Sequence[Change]) -> None:
-        """Apply commits, together if that works."""
+        """Apply commits as a batch, or one by one if that fails."""
         if not changes:
             return
         try:
             self._apply(changes)
         except Error:
-            # DuckDB cannot do everything in one transaction that it did in several, such as index a column whose rows
-            # have just changed; and who is in the way may be so for some of them only.
+            # DuckDB cannot combine everything in one transaction, such as indexing a column that was just updated. A
+            # conflict may also affect only some of the commits.
             for change in changes:
                 self._insist(change)
         for change in changes:
             self._journal.applied(change.index)
 
     def _insist(self, change: Change) -> None:
-        """Apply one commit, however often it takes. Raises BaseBackupNeededError, or LogDamagedError for one that this
-        version cannot read: then the files of another node would be of no use either."""
+        """Apply one commit, retrying transient failures.
+
+        Raises BaseBackupNeededError, or LogDamagedError if this version cannot read the record, which a base backup
+        would not fix.
+        """
         ends_at, restarts, has_rewritten = time.monotonic() + _PATIENCE_S, 0, False
         while True:
             try:
@@ -195,7 +198,7 @@ class Replay:
                 return
 
     def _rewrite_for(self, change: Change, error: Error) -> bool:
-        """Rewrite the tables of DDL that has failed over the row versions of this node's readers; whether any was."""
+        """Rewrite tables whose DDL failed on old row versions held by local readers. Return whether that worked."""
         texts = (one.sql for part in self._by_shard([change]).values() for one in _decoded(part))
         names = {
             name[-2:] for sql in texts if first_word(sql) in _DDL_VERBS and (name := name_of_target(sql))
@@ -206,7 +209,7 @@ class Replay:
 
     def _apply(self, changes: Sequence[Change]) -> None:
         self._was_restarted()
-        self._gateway.transactions.show()  # It may have been the primary until now.
+        self._gateway.transactions.show()  # This node may have been the primary until now.
         while refusing := self._gateway.transactions.memory.insist(partial(self._try, changes)):
             with self._gateway.asking() as connection:
                 for index in refusing:
@@ -215,12 +218,12 @@ class Replay:
             self._gateway.expression_indexes.forget()
 
     def _try(self, changes: Sequence[Change]) -> Sequence[ExpressionIndex]:
-        """Apply commits, unless there are indexes that do not take their rows: these, as a commit counts for more."""
+        """Apply commits, or else return the expression indexes that reject their rows and must be dropped."""
         by_shard = self._by_shard(changes)
         if not by_shard:
             return ()
         stores = self._gateway.transactions.stores
-        # First: while definitions change, DuckDB may not be able to list them.
+        # List the indexes first, because DuckDB may be unable to during DDL.
         indexes = [index for number in by_shard for index in self._gateway.expression_indexes.on(number)]
         with ExitStack() as held:
             for number in sorted(by_shard):
@@ -249,7 +252,7 @@ class Replay:
         return ()
 
     def _by_shard(self, changes: Sequence[Change]) -> _Operations:
-        """What the shards' files lack."""
+        """Return the operations that each shard has not applied yet."""
         found: dict[int, list[tuple[int, bytes]]] = {}
         for change in changes:
             for record in change.records():
@@ -285,7 +288,7 @@ class Replay:
                 connection.close()
 
     def _note(self, store: ShardStore, operations: Sequence[tuple[int, bytes]]) -> None:
-        """Count what the shard has taken, and write a checkpoint when it is much. The caller holds its mutex."""
+        """Account for a shard's applied records, and checkpoint it if due. The caller holds its mutex."""
         part = self._log.shard_log(store.number)
         for index, encoded in operations:
             part.note(index, len(encoded))
@@ -294,14 +297,14 @@ class Replay:
 
 
 def _decoded(operations: Sequence[tuple[int, bytes]]) -> Iterator[Operation]:
-    """What commits execute on one shard. The records of one commit have the same index."""
+    """Yield the decoded operations for one shard. The records of one commit share an index."""
     for _, records in groupby(operations, key=lambda one: one[0]):
         *earlier, last = (encoded for _, encoded in records)
         yield from of_commit(earlier, last)
 
 
 def _catalog_in(record: Record) -> Catalog:
-    """The catalog that a record has. Raises LogDamagedError."""
+    """Decode the catalog in a record. Raises LogDamagedError."""
     try:
         return decode_catalog(record.data)
     except ValueError as error:

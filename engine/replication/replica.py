@@ -1,12 +1,11 @@
-"""A node's replica of the database: opened, kept up to date, primary when its node leads.
+"""This module runs a node's replica of the database, and promotes it when the node becomes the Raft leader.
 
-One thread replays what others have committed and makes the replica the primary when its server of the log is elected;
-another writes checkpoints and has the log compacted. A replica that becomes the primary finishes what the one before
-had begun; one that is it no longer ends the transactions that were changing something, and goes on as a replica, with
-all its sessions.
+One thread replays commits and changes roles; another writes checkpoints and compacts the log. A new primary finishes
+its predecessor's interrupted work. A deposed primary aborts its write transactions and continues as a replica, with all
+its sessions.
 
-Promises: sessions see a state that the cluster was in, once `ready` is set. Changes are taken on the primary only.
-Leaves to others: consensus (`raft`), other nodes (`duckraft.proxy.node`), base backups (`base_backup.py`).
+Once `ready` is set, sessions see only states that the cluster has been in. Only the primary accepts writes. See `raft`
+for consensus, `duckraft.proxy.node` for networking, and `base_backup.py` for base backups.
 """
 
 from __future__ import annotations
@@ -44,24 +43,24 @@ log = logging.getLogger("duckraft.replica")
 
 COMPACT_BYTES = 64 << 20
 COMPACT_ENTRIES = 5_000
-"""The log is compacted when it has so much: a node that was killed replays it, which takes some seconds."""
+"""The log is compacted at these sizes, which a killed node replays in a few seconds."""
 _AWAITED_PART = 8
 AWAITED_BYTES = _AWAITED_PART * COMPACT_BYTES
-"""How much the log may have for a node that is about to join, or for the archive: neither must fill the memory."""
+"""The log retains at most this much for a joining node or the archive, so that neither can exhaust memory."""
 BEHIND_ENTRIES = 200
-"""So many small commits are replayed in a fraction of a second."""
+"""A replica with a larger backlog is lagging. This many small commits replay in a fraction of a second."""
 _WAIT_S, _REST_S = 0.05, 1.0
-"""Between two looks at its role, while the replica has yet to take it and when it has. The journal tells of changes."""
+"""The role is polled at these intervals while unsettled and while settled. The journal also signals changes."""
 _COMPACT_S = 1.0
 _AFTER_RESTART_S = 30.0
-"""How long compaction pauses after a restart of DuckDB, which one of its checkpoints may have caused."""
+"""Compaction pauses this long after a restart of DuckDB, which one of its checkpoints may have caused."""
 
 
 class Replica:
-    """Running between `open` and `close`.
+    """A `Replica` keeps a node's database up to date between `open` and `close`.
 
-    gateway: to be made a `Database` of. on_role: told when the node becomes the primary or is it no longer. on_failure:
-    told, once, why the replica cannot go on; its files may have to be taken from another node then.
+    The caller builds a `Database` on `gateway`. `on_role` is called on promotion and demotion. `on_failure` is called
+    once if the replica cannot continue, after which it may need a base backup.
     """
 
     def __init__(
@@ -80,7 +79,7 @@ class Replica:
         )  # Until the node knows its peers' versions.
         self.journal = journal
         self.ready = threading.Event()
-        """Set when the replica has caught up with what its files have, and can be read."""
+        """This is set once replay has reached the newest of the files, so that the replica can be read."""
         self.is_primary = False
         self.checksums = ChecksumRuns(gateway)
         self.marked = MarkedSnapshots(gateway, journal.driver.id)
@@ -90,11 +89,11 @@ class Replica:
         self._on_role = on_role
         self._on_failure = on_failure
         self._noted: Catalog | None = None
-        """A change of definitions that the primary has noted, and that not all shards may have."""
+        """This catalog has pending DDL, which the primary has logged but some shards may still lack."""
         self.is_unfit = False
-        """Whether another node should rather be the primary, for a reason that this one's database does not know."""
+        """The node sets this if, for reasons outside the database, another node should be the primary."""
         self.is_awaited: Callable[[], bool] = lambda: False
-        """Whether the log is to stay as long as it is, for a node that has taken a copy of the files."""
+        """This callback returns whether to retain the log for a node that has taken a base backup."""
         self._closing = threading.Event()
         self._replay = Replay(
             gateway, journal, cluster_log, self._follow, self._mark, self._make_way, self._closing
@@ -115,7 +114,7 @@ class Replica:
         on_role: Callable[[bool], None] = lambda _: None,
         on_failure: Callable[[Error], None] = lambda _: None,
     ) -> Replica:
-        """Open the files in a directory, which has a catalog. journal: not started yet. Raises errors.Error."""
+        """Open the database in a directory. `journal` must not be started yet. Raises errors.Error."""
         directory = DataDirectory.open(path, create=False)
         try:
             store = ClusterCatalogStore(path, journal)
@@ -137,17 +136,17 @@ class Replica:
 
     @property
     def is_full(self) -> bool:
-        """Whether it waits for room on its disk, and shows nothing new until then."""
+        """Return whether the replica is stalled until disk space is available."""
         return self._replay.is_full or self.journal.driver.status().is_full
 
     def start(self) -> None:
-        """Begin to take part."""
+        """Start the journal, and the replay and compaction threads."""
         self.journal.start()
         for work, name in ((self._run, "duckraft-replica"), (self._keep_log_short, "duckraft-compaction")):
             self._threads.append(start_thread(work, name=name, daemon=True))
 
     def close(self) -> None:
-        """Take part no longer. The database, which is to be closed next, can be read until then."""
+        """Stop replicating. The database stays readable until the caller closes it."""
         self._closing.set()
         self.journal.stir()
         for thread in self._threads:
@@ -157,7 +156,7 @@ class Replica:
         self.journal.close()
 
     def give_up(self, why: str) -> None:
-        """Have the files of this node replaced by another one's."""
+        """Fail the replica, so that its files are replaced by a base backup."""
         self._given_up = why
         self.journal.stir()
 
@@ -174,7 +173,7 @@ class Replica:
         else:  # The shards may have DDL whose catalog is still to come, and will show its tables.
             show_all(gateway, is_changing=self._noted is not None)
 
-    # All below is done by the thread.
+    # The replica's own threads run the methods below.
 
     def _run(self) -> None:
         try:
@@ -184,7 +183,7 @@ class Replica:
                 self._step()
         except Exception as error:
             if self._closing.is_set():
-                return  # Such as for want of room on the disk. What is not applied is in the log.
+                return  # The disk may be full, for example. Unapplied records remain in the log.
             failure = as_error(error)
             if (unavailable := self.gateway.transactions.supervisor.failure) is not None:
                 cause = unavailable.__cause__
@@ -198,7 +197,7 @@ class Replica:
             self._replay.close()
 
     def _step(self) -> None:
-        """Replay what is due, and follow the node's role. Raises errors.Error."""
+        """Replay the records that are due, and adopt the node's current role. Raises errors.Error."""
         is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
         replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
         status, supervisor = self.journal.driver.status(), self.gateway.transactions.supervisor
@@ -212,7 +211,7 @@ class Replica:
             return
         try:
             for store in list(self.gateway.transactions.stores.values()):
-                store.check()  # What is committed and could not be applied would be in the way for good.
+                store.check()  # A commit that could not be applied would block the replay forever.
             if not self.ready.is_set():
                 with self.gateway.write_lock:  # A restart must know whether there is anything to show.
                     self._show_if_caught_up(status)
@@ -225,7 +224,7 @@ class Replica:
                 raise
 
     def _show_if_caught_up(self, status: Status) -> None:
-        """Let sessions see something once no shard is ahead of another: checkpoints are of different times."""
+        """Open the replica for reads once all shards are level, since their checkpoints have different positions."""
         stores = list(self.gateway.transactions.stores.values())
         newest = max([self._store.position, *(one.applied for one in stores)])
         if self.journal.position < newest:
@@ -237,14 +236,14 @@ class Replica:
                 show_all(self.gateway, lambda: redo(self.gateway))
             except Error as error:
                 self._check_is_deposed(error)
-                hide_callable(self.gateway)  # Others may change it before it is shown.
+                hide_callable(self.gateway)  # Another primary may change the catalog first.
                 return
         else:
-            return  # Whoever is the primary finishes the change, and says so.
+            return  # The primary finishes the pending DDL and logs that.
         self.ready.set()
 
     def _follow(self, catalog: Catalog, index: int) -> None:
-        """Another node has changed the catalog, or is about to: then the shards do not have the change yet."""
+        """Apply another node's catalog. On a ready replica, one with pending DDL is only stored for now."""
         if index <= self._store.position:
             return
         if catalog.pending is not None and self.ready.is_set():
@@ -255,19 +254,19 @@ class Replica:
         self._noted = None
 
     def _mark(self, record: Record, index: int) -> None:
-        """Look at the database as it is here: for a query of another node, or to compare replicas."""
+        """Take a snapshot at a MARK, for another node's query or to compare replicas."""
         if record.data:
             self.marked.reached(record.transaction, record.data)
         else:
             self.checksums.begin(record.transaction, index)
 
     def _hesitate(self) -> None:
-        """Who has much to replay would be the primary late: another one that has the log should rather be elected."""
+        """Delay this node's candidacy while it is lagging or unfit, so that a better node tends to be elected."""
         is_behind = not self.ready.is_set() or self.journal.backlog > BEHIND_ENTRIES
         self.journal.driver.hesitate(is_behind or self.is_unfit)
 
     def _is_wrong(self, status: Status) -> bool:
-        """Whether the node should have another role, or has to take its own anew."""
+        """Return whether the node must change its role, or take over again as the primary."""
         return self.is_primary != status.leads or (self.is_primary and not self.journal.is_open(status.term))
 
     def _change_role(self, status: Status) -> None:
@@ -283,28 +282,28 @@ class Replica:
             self._on_role(True)
 
     def _has_locks(self, term: int) -> bool:
-        """Have those and only those hold locks who may, before anybody can change anything; whether that is done."""
+        """Abort stale writers and relock prepared transactions before writes resume. Return whether that is done."""
         if not self.journal.has_all_before(term):
             return False
-        self._end_changes()  # Of who has got a lock, and looked, before all was applied here.
+        self._end_changes()  # They may have locked and read rows before the replay caught up.
         if any(one.may_still_log for one in list(self.gateway.transactions.active.values())):
             return False  # It must find the log closed: its locks and its earlier records are void.
         if self.gateway.catalog.prepares and self.gateway.catalog.standby is None:
             try:
                 self.gateway.transactions.prepared.load(self.gateway.instance)
-            except LockTimeoutError:  # One of them has yet to notice.
+            except LockTimeoutError:  # An aborted transaction still holds a lock.
                 return False
         return True
 
     def _check_is_deposed(self, error: Error) -> None:
-        """What a new primary has to do first has failed: raise the error, unless it is that another node leads."""
-        # The status may be a little older than what the log says.
+        """Raise an error from the takeover, unless it is due to lost leadership."""
+        # The status may lag slightly behind the log.
         if error.outcome_known and not error.retryable and self.journal.driver.status().leads:
             raise error
         log.info("the node is not the primary yet: %s", error.message)
 
     def _take_over(self) -> None:
-        """Finish or take back what the primary before had begun. Raises errors.Error."""
+        """Finish or roll back the previous primary's interrupted work. Raises errors.Error."""
         gateway = self.gateway
         with gateway.write_lock:
             if self._noted is not None:
@@ -316,7 +315,7 @@ class Replica:
             settle_definitions(gateway)
 
     def _finish(self, noted: Catalog) -> None:
-        """Make the change that the primary before had noted, and show it. Raises errors.Error; it is not shown then."""
+        """Complete and publish the previous primary's pending DDL. Raises errors.Error, leaving it unpublished."""
         gateway, before = self.gateway, self.gateway.catalog
         gateway.shard_files.follow(noted)
         gateway.catalogs.adopt(noted)
@@ -328,7 +327,7 @@ class Replica:
         show_change(gateway, before)
 
     def _step_down(self) -> None:
-        """The node is the primary no longer: nothing will come of what is being changed here."""
+        """Demote the node and abort its write transactions."""
         if not self.is_primary:
             return
         self.is_primary = False
@@ -339,7 +338,7 @@ class Replica:
         self._on_role(False)
 
     def _make_way(self) -> None:
-        """The replay meets a transaction, perhaps before this thread has seen that another node is the primary."""
+        """Abort transactions that block the replay, stepping down first if the failover has not been handled."""
         if self._is_wrong(self.journal.driver.status()):
             self._step_down()
         if not self.is_primary:
@@ -353,7 +352,7 @@ class Replica:
             session.lose_locks()
 
     def _keep_log_short(self) -> None:
-        """Have the log begin later, whenever the files have much of it. A thread of its own does this."""
+        """Checkpoint the shards and compact the log whenever it grows large. This runs in its own thread."""
         journal = self.journal
         most = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)
         while not self._closing.wait(_COMPACT_S):
@@ -368,23 +367,23 @@ class Replica:
             for number, store in list(self.gateway.transactions.stores.items()):
                 part = self._log.shard_log(number)
                 if part.last_sequence > part.covered:
-                    with suppress(Error):  # It is tried again; what was committed is in the log.
+                    with suppress(Error):  # The next round retries, and the commits remain in the log.
                         self.gateway.transactions.checkpoint_shard(
                             store, is_urgent=journal.size_bytes >= AWAITED_BYTES
                         )
             covered, archived = self.covered(), journal.archived
-            if archived is not None and journal.size_bytes < AWAITED_BYTES:  # Else a gap costs less.
+            if archived is not None and journal.size_bytes < AWAITED_BYTES:  # Beyond that, accept a gap.
                 covered = min(covered, archived)
             journal.compact(covered)
 
     def covered(self) -> int:
-        """Up to where the files have everything, so that the log need not."""
-        # First: what is applied from now on is in no file, and its shard may not have been behind before.
+        """Return the index up to which the files have everything, so that the log can be compacted."""
+        # Read this first: records applied from now on are in no file, even if their shard was fully checkpointed.
         applied = self.journal.needed_from() - 1
         behind = [
             part.covered for part in list(self._log.shards.values()) if part.last_sequence > part.covered
         ]
-        # What comes after the last change of the catalog has none: its file is as new as the log.
+        # The catalog sets no limit, because its file is written as each change is applied.
         return min([applied, *behind])
 
 

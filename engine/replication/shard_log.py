@@ -1,6 +1,6 @@
-"""The Raft log as a node's WAL: what `transactions/commit_log.py` asks for.
+"""This module adapts the Raft log to the WAL interface of `transactions/commit_log.py`.
 
-Leaves to others: the log itself (`journal.py`), when it is compacted (`replica.py`).
+`journal.py` manages the log, and `replica.py` decides when to compact it.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ from .records import Kind, Record
 
 _KINDS = {EntryKind.OPERATIONS: Kind.OPERATIONS, EntryKind.ABORT: Kind.ABORT}
 _REWRITTEN_BYTES = 16 << 20
-"""A checkpoint also writes anew what a table's last rows are stored with."""
+"""A checkpoint needs this much extra space to rewrite the storage of a table's last rows."""
 
 
 class ClusterLog:
-    """All shards of a node. directory: that of the database."""
+    """This is the WAL for all shards of a node, whose database is in `directory`."""
 
     is_replicated = True
 
@@ -30,11 +30,11 @@ class ClusterLog:
         self._directory = directory
 
     def shard_log(self, number: int) -> ShardPart:
-        """The log as a shard sees it."""
+        """Return one shard's view of the log."""
         return self.shards.setdefault(number, ShardPart(self.journal, number, self._directory))
 
     def append_commit(self, transaction: str, operations: Mapping[int, bytes], modes: Collection[str]) -> int:
-        """As `Wal.append_commit`."""
+        """Append a COMMIT record and return its index, as `Wal.append_commit` does."""
         index = self.journal.append(Record(Kind.COMMIT, transaction, operations))
         if self.journal.acknowledging.is_asynchronous(modes):
             self.journal.need_not_wait(index)
@@ -43,36 +43,36 @@ class ClusterLog:
         return index
 
     def log_and_wake(self, append: Callable[[], int], size_bytes: int, wake: Wake) -> None:
-        """As `Wal.log_and_wake`. An append only adds to memory: Raft's own thread writes the log."""
+        """Implement `Wal.log_and_wake`. An append only adds to memory, since Raft's own thread writes the log."""
         if not self.journal.would_block(size_bytes) and (sequence := append()):
             self.journal.when_decided(sequence, wake)
         else:
             wake()
 
     def is_durable(self, sequence: int) -> bool:
-        """As `Wal.is_durable`."""
+        """Return whether `wait` would succeed at once."""
         return self.journal.may_apply(sequence)
 
     def wait(self, sequence: int) -> None:
-        """As `Wal.wait`."""
+        """Wait until a commit may be applied, as `Wal.wait` does."""
         self.journal.wait(sequence)
 
     def applied(self, sequence: int) -> None:
-        """What a sequence says can be seen on all its shards."""
+        """Record that a commit is visible on all its shards."""
         self.journal.applied(sequence)
 
     def acknowledge(self, sequence: int, modes: Collection[str]) -> Task[None]:
-        """Return when as many nodes have what is committed up to a sequence as these modes ask for."""
+        """Wait until as many nodes have the log up to `sequence` as these modes require."""
         if not self.journal.is_acknowledged(sequence, modes):
             yield BLOCKING
             self.journal.acknowledge(sequence, modes)
 
 
 class ShardPart:
-    """The entries of one shard in the cluster's log.
+    """This class tracks one shard's entries in the Raft log.
 
-    last_sequence: of its last entry. size_bytes: what its entries take since the last checkpoint. covered: up to where
-    the shard does not need the cluster's log.
+    `last_sequence` is the index of its last entry, and `size_bytes` the size of its entries since the last checkpoint.
+    The shard no longer needs the log up to `covered`.
     """
 
     def __init__(self, journal: Journal, number: int, directory: Path) -> None:
@@ -80,18 +80,18 @@ class ShardPart:
         self.size_bytes = 0
         self.covered = 0
         self._checkpointing = (0, 0)
-        """`covered` and `size_bytes` when the latest checkpoint began."""
+        """This holds the values for `covered` and `size_bytes` from the start of the latest checkpoint."""
         self._journal = journal
         self._number = number
         self._directory = directory
 
     def opened_at(self, applied: int) -> None:
-        """The shard's file has its entries up to this one; the log may have earlier ones of what is committed later."""
+        """Start from the file's position `applied`. Later commits may still need log entries before it."""
         self.last_sequence = applied
         self.covered = self._journal.needed_from() - 1
 
     def note(self, index: int, size_bytes: int) -> None:
-        """An entry of the shard is in the log."""
+        """Account for a log entry of this shard."""
         self.last_sequence = max(self.last_sequence, index)
         self.size_bytes += size_bytes
 
@@ -102,17 +102,17 @@ class ShardPart:
         return index
 
     def read(self, sequence: int) -> Entry:
-        """OPERATIONS of a transaction that has not ended."""
+        """Return the OPERATIONS entry of an open transaction."""
         record = self._journal.read(sequence)
         return Entry(sequence, 0, EntryKind.OPERATIONS, "", (record.operations or {})[self._number])
 
     def prepare_checkpoint(self) -> None:
-        """As `CommitLog.prepare_checkpoint`."""
+        """Wait for asynchronous commits and check disk space, as `CommitLog.prepare_checkpoint` requires."""
         self._journal.wait_for_early(self.last_sequence)
         check_checkpoint_space(self._directory, self.size_bytes + _REWRITTEN_BYTES)
         self._checkpointing = self._journal.needed_from() - 1, self.size_bytes
 
     def checkpointed(self, applied: int) -> None:  # noqa: ARG002  (the journal knows it for all shards)
-        """A checkpoint was written: the shard's file has all that was applied when it was prepared."""
+        """Record that the shard file now has everything that was applied when the checkpoint was prepared."""
         self.covered, size_bytes = self._checkpointing
         self.size_bytes -= size_bytes

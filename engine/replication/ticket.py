@@ -1,4 +1,4 @@
-"""What the journal and a session that waits for its record know of each other."""
+"""This module defines the state that the journal shares with a session that waits for its record."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from .records import Change
 
 @dataclass(eq=False, slots=True)
 class Ticket:
-    """A session that waits for its record. term: in which it was appended. may_be_early: whether it need not wait for
-    the others; is_early: it did not.
+    """A `Ticket` tracks the outcome of a record that a session appended in `term`.
 
-    told: set when it is known what became of the record, or the session has given it up. change: what the replay needs
-    if it is committed. is_overtaken: the replay has one before it, and so has to apply this one, too.
+    `may_be_early` means that the session need not wait for a quorum, and `is_early` that it did not. `told` is set when
+    the outcome is known or the record is abandoned. `change` is the committed record, in case the replay needs it.
+    `is_overtaken` means that an earlier record went to the replay, which must therefore apply this one too.
     """
 
     term: int
@@ -27,6 +27,6 @@ class Ticket:
     told: Signal = field(default_factory=Signal)
 
     def tell(self, *, committed: bool) -> None:
-        """It is known what became of the record."""
+        """Record the outcome and wake the session."""
         self.committed = committed
         self.told.set()

@@ -51,7 +51,7 @@ __all__ = [
 
 
 def from_json(json_object: dict[str, Any]) -> Strategy:
-    """The strategy of which `to_json` made this object. Raises CatalogFileError if none did."""
+    """Rebuild a strategy from the output of `to_json`. Raises CatalogFileError if the object is invalid."""
     try:
         return _from_json(json_object)
     except CatalogFileError:

@@ -1,4 +1,4 @@
-"""The stable hash of integer and UUID keys in Arrow columns, with the same results as its Python and SQL forms.
+"""This module computes the stable hash of integer and UUID keys in Arrow, matching the Python and SQL forms.
 
 DuckDB takes 20 ms to plan the SQL form for a UUID, which is longer than all other work on a batch of 2,000 rows.
 """
@@ -23,7 +23,7 @@ TYPES = frozenset({*_INTEGERS, "UUID"})
 
 
 def hashed_in_arrow(strategy: Strategy) -> HashStrategy | None:
-    """Return a strategy if `shard_numbers` takes it."""
+    """Return the strategy if `shard_numbers` supports it, or else None."""
     return (
         strategy
         if isinstance(strategy, HashStrategy) and all(one.type in TYPES for one in strategy.key)
@@ -36,7 +36,7 @@ def shard_numbers(
 ) -> pa.Array:
     """Return the shard of each row as a USMALLINT, from the columns of the shard key.
 
-    groups: if given, the number to return for each shard.
+    If `groups` is given, it maps each shard to the number that is returned instead.
     """
     import numpy as np
     import pyarrow as pa

@@ -1,8 +1,8 @@
-"""Consistent hash sharding: changing the number of shards moves as few rows as can be.
+"""This module implements consistent hashing, which moves as few rows as possible when the shard count changes.
 
-Hashes fall into 4096 slots, and a table says which shard has which slot. The table for n + 1 shards is the one for n
-shards, out of which every shard gives some of its slots to the new one: about 1 / (n + 1) of all, and no other moves.
-No two shards differ by more than one slot. The table is a pure function of the number of shards, so it is not stored.
+Hashes fall into 4096 slots, which a table assigns to shards. To go from n to n + 1 shards, every shard gives some slots
+to the new one, about 1 / (n + 1) of all, and no other slot moves. No two shards differ by more than one slot. The table
+is a pure function of the shard count, so it is not stored.
 """
 
 from __future__ import annotations
@@ -20,34 +20,35 @@ MAX_SHARDS = 1024
 
 @dataclass(frozen=True, slots=True)
 class ConsistentHashStrategy(HashStrategy):
-    """`SHARD BY CONSISTENT HASH (…) SHARDS n`, n from 1 to 1024. Raises ProgrammingError 22023 for another n."""
+    """This is `SHARD BY CONSISTENT HASH (…) SHARDS n`. Raises ProgrammingError (22023) unless n is 1 to 1024."""
 
     max_shards: ClassVar[int] = MAX_SHARDS
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog and the DDL have it."""
+        """Return the strategy's name in the catalog and in DDL."""
         return "consistent hash"
 
     def shard_of_hash(self, key_hash: int) -> int:
-        """The shard of a stable hash."""
+        """Return the shard for a stable hash."""
         return slot_table(self.shard_count)[key_hash >> 32 - SLOT_BITS]
 
     def shard_of_hash_sql(self, key_hash: str) -> str:
-        """`shard_of_hash` of a UBIGINT expression, as an INTEGER."""
+        """Return INTEGER SQL that computes `shard_of_hash` of a UBIGINT expression."""
         return f"{_slot_table_sql(self.shard_count)}[({key_hash} >> {32 - SLOT_BITS})::BIGINT + 1]::INTEGER"
 
     def describe_shard(self, shard: int) -> str:
-        """What the shard holds, for people."""
+        """Return a human-readable description of a shard's keys."""
         return f"{slot_table(self.shard_count).count(shard)} of {SLOTS} hash slots"
 
 
 @lru_cache(maxsize=64)
 def slot_table(shard_count: int) -> tuple[int, ...]:
-    """The shard of each slot."""
+    """Return the shard of each slot."""
     slots_of = [list(range(SLOTS))]
     for new in range(1, shard_count):
-        # With n shards, shard i has ceil((SLOTS - i) / n) slots. That never rises with n, so nobody takes, all give.
+        # With n shards, shard i has ceil((SLOTS - i) / n) slots. That never rises with n, so old shards only lose
+        # slots.
         given: list[int] = []
         for shard, slots in enumerate(slots_of):
             kept = -((shard - SLOTS) // (new + 1))
@@ -63,5 +64,5 @@ def slot_table(shard_count: int) -> tuple[int, ...]:
 
 @lru_cache(maxsize=64)
 def _slot_table_sql(shard_count: int) -> str:
-    # DuckDB binds a list written as a text thirty times faster than one written as 4096 literals.
+    # DuckDB binds a list written as a string thirty times faster than one written as 4096 literals.
     return f"('[{','.join(map(str, slot_table(shard_count)))}]'::USMALLINT[])"

@@ -1,6 +1,6 @@
-"""Directory sharding: a map says which key value lives on which shard, and a default shard takes all others.
+"""This module implements directory sharding: a map assigns key values to shards, and a default shard takes the rest.
 
-NULL can be a value of the map. Without a default, a key that is not in the map has no shard.
+The map may contain NULL. Without a default, a key that is not in the map has no shard.
 """
 
 from __future__ import annotations
@@ -24,11 +24,12 @@ _DESCRIBED_VALUES = 8
 
 @dataclass(frozen=True, slots=True)
 class DirectoryStrategy:
-    """`SHARD BY DIRECTORY (k) (SHARD 0 VALUES ('a', 'b'), …, DEFAULT SHARD 3) [SHARDS n]`.
+    """This is `SHARD BY DIRECTORY (k) (SHARD 0 VALUES ('a', 'b'), …, DEFAULT SHARD 3) [SHARDS n]`.
 
-    entries: (value, shard) pairs, each value once; None is NULL. default_shard: of all other values, or None.
-    Raises NotSupportedError for a key of several columns, ProgrammingError 42P17 for a value given twice or a map
-    that is empty, 22023 for a shard that is not there, DataError for values of another type.
+    `entries` pairs each value with its shard, with None for NULL. `default_shard`, if set, takes all other values.
+
+    Raises NotSupportedError for a multi-column key, and DataError for a value of the wrong type. Raises
+    ProgrammingError for a duplicate value or an empty map (42P17), and for a shard that does not exist (22023).
     """
 
     key: tuple[KeyColumn, ...]
@@ -60,7 +61,7 @@ class DirectoryStrategy:
         return hash((self.key, self.shard_count, self.default_shard, len(self.shards)))
 
     def _map(self) -> dict[Any, int]:
-        """The shard of each canonical form; checks every entry."""
+        """Validate the entries, and return the shard of each canonical form."""
         shards: dict[Any, int] = {}
         for value, shard in self.entries:
             if value is not None:
@@ -81,11 +82,11 @@ class DirectoryStrategy:
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog and the DDL have it."""
+        """Return the strategy's name in the catalog and in DDL."""
         return "directory"
 
     def shard_of(self, values: Sequence[Value]) -> int:
-        """The shard of one key. Raises NoShardError if no entry and no default takes it, DataError for another type."""
+        """Return the shard of a key. Raises NoShardError if it has none, or DataError for the wrong type."""
         (value,) = values
         shard = self.shards.get(None if value is None else self.type.canonical(value), self.default_shard)
         if shard is None:
@@ -96,9 +97,9 @@ class DirectoryStrategy:
         return shard
 
     def shard_sql(self, columns: Sequence[str]) -> str:
-        """The shard number as an expression over the one key column.
+        """Return SQL that computes the shard number from the key column.
 
-        A sub-select, which DuckDB runs as a hash join: it costs the same for ten entries as for thousands.
+        DuckDB runs the subquery as a hash join, which costs the same for ten entries as for thousands.
         """
         (column,) = columns
         default = "NULL" if self.default_shard is None else str(self.default_shard)
@@ -118,7 +119,7 @@ class DirectoryStrategy:
         return f"(CASE WHEN {column} IS NULL THEN {null} ELSE coalesce({found}, {default}) END)::INTEGER"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
-        """The shards of the entries that the predicates leave, and the default unless they name every value."""
+        """Return the shards of the matching entries, and the default shard if an unlisted value could match."""
         restrictions = restrict_key(self.key, (self.type,), predicates)
         if restrictions is None:
             return frozenset()
@@ -132,7 +133,7 @@ class DirectoryStrategy:
         return frozenset(shard for shard in found if shard is not None)
 
     def _shards_between(self, restriction: Restriction) -> set[int]:
-        """The shards of the entries within the bounds, which leave NULL out."""
+        """Return the shards of the entries within the bounds, which exclude NULL."""
         first, last = 0, len(self.ordered)
         if restriction.lower is not None:
             search = bisect_left if restriction.lower_inclusive else bisect_right
@@ -143,7 +144,7 @@ class DirectoryStrategy:
         return {self.shards[canonical] for canonical in self.ordered[first:last]}
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy."""
+        """Return the DDL clause for this strategy."""
         parts = [
             f"SHARD {shard} VALUES ({', '.join(sql_literal(value) for value in self._values_of(shard))})"
             for shard in sorted(set(self.shards.values()))
@@ -155,7 +156,7 @@ class DirectoryStrategy:
         return f"SHARD BY DIRECTORY ({name_list([self.key[0].name])}) ({', '.join(parts)}){shards}"
 
     def describe_shard(self, shard: int) -> str:
-        """What the shard holds, for people: `'a', 'b'`, `default`."""
+        """Return a human-readable description of a shard's keys, such as `'a', 'b'` or `default`."""
         values = self._values_of(shard)
         parts = [sql_literal(value) for value in values[:_DESCRIBED_VALUES]]
         if len(values) > _DESCRIBED_VALUES:
@@ -165,7 +166,7 @@ class DirectoryStrategy:
         return ", ".join(parts) or "nothing"
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return the JSON form that `sharding.from_json` reads."""
         return {
             "kind": self.kind,
             "key": key_to_json(self.key),

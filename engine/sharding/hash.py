@@ -1,7 +1,7 @@
-"""Hash sharding: a key lives where its stable hash says, so that keys spread evenly.
+"""This module implements hash sharding, which spreads keys evenly by their stable hash.
 
-The hashes 0 to 2^32 − 1 are cut into as many equal parts as there are shards. Changing the number of shards moves most
-rows; where that matters, see `consistent.py`.
+The range 0 to 2^32 − 1 is divided into one equal part per shard. Changing the shard count moves most rows; where that
+matters, see `consistent.py`.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ MAX_SHARDS = 4096
 
 @dataclass(frozen=True, slots=True)
 class HashStrategy:
-    """`SHARD BY HASH (…) SHARDS n`, n from 1 to 4096. Raises ProgrammingError 22023 for another n."""
+    """This is `SHARD BY HASH (…) SHARDS n`. Raises ProgrammingError (22023) unless n is 1 to 4096."""
 
     key: tuple[KeyColumn, ...]
     shard_count: int
@@ -38,12 +38,13 @@ class HashStrategy:
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog and the DDL have it."""
+        """Return the strategy's name in the catalog and in DDL."""
         return "hash"
 
     def shard_of(self, values: Sequence[Value]) -> int:
-        """The shard of one complete key. Raises DataError for a value of another type."""
-        if len(values) == len(self.types) == 1 and values[0] is not None:  # As nearly always.
+        """Return the shard of a complete key. Raises DataError for a value of the wrong type."""
+        # This is by far the most common case.
+        if len(values) == len(self.types) == 1 and values[0] is not None:
             return self.shard_of_hash(self.types[0].hash(self.types[0].canonical(values[0])))
         hashes = [
             NULL_HASH if value is None else key_type.hash(key_type.canonical(value))
@@ -52,20 +53,20 @@ class HashStrategy:
         return self.shard_of_hash(combine(hashes))
 
     def shard_sql(self, columns: Sequence[str]) -> str:
-        """The shard number as an expression over these expressions, one for each key column in order."""
+        """Return SQL that computes the shard number from one expression per key column."""
         parts = [key_type.hash_sql(column) for key_type, column in zip(self.types, columns, strict=True)]
         return self.shard_of_hash_sql(combine_sql(parts))
 
     def shard_of_hash(self, key_hash: int) -> int:
-        """The shard of a stable hash."""
+        """Return the shard for a stable hash."""
         return key_hash * self.shard_count >> 32
 
     def shard_of_hash_sql(self, key_hash: str) -> str:
-        """`shard_of_hash` of a UBIGINT expression, as an INTEGER."""
+        """Return INTEGER SQL that computes `shard_of_hash` of a UBIGINT expression."""
         return f"({key_hash} * {self.shard_count} >> 32)::INTEGER"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
-        """The shards of the keys that the predicates leave, if those can be counted out; else all."""
+        """Return the shards of the matching keys, or all shards if these cannot be enumerated."""
         restrictions = restrict_key(self.key, self.types, predicates)
         if restrictions is None:
             return frozenset()
@@ -83,21 +84,21 @@ class HashStrategy:
         )
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy."""
+        """Return the DDL clause for this strategy."""
         columns = name_list(column.name for column in self.key)
         return f"SHARD BY {self.kind.upper()} ({columns}) SHARDS {self.shard_count}"
 
     def describe_shard(self, shard: int) -> str:
-        """What the shard holds, for people."""
+        """Return a human-readable description of a shard's keys."""
         return f"hash part {shard + 1} of {self.shard_count}"
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return the JSON form that `sharding.from_json` reads."""
         return {"kind": self.kind, "key": key_to_json(self.key), "shards": self.shard_count}
 
 
 def check_shard_count(count: int, most: int) -> None:
-    """Raise ProgrammingError 22023 unless there can be `count` shards."""
+    """Raise ProgrammingError (22023) unless `count` is between 1 and `most`."""
     if not 1 <= count <= most:
         raise ProgrammingError(
             f"invalid number of shards {count}: must be between 1 and {most}", sqlstate="22023"
@@ -105,5 +106,5 @@ def check_shard_count(count: int, most: int) -> None:
 
 
 def key_to_json(key: Sequence[KeyColumn]) -> list[list[str]]:
-    """The key columns as the catalog's JSON has them: [name, type] of each."""
+    """Return the key columns as [name, type] pairs for the catalog."""
     return [[column.name, column.type] for column in key]

@@ -1,13 +1,12 @@
-"""What a shard key's column can be: per DuckDB type, how its values compare and hash, in Python and in SQL.
+"""This module defines how the values of each shard key type compare and hash, in Python and in SQL.
 
-A value's *canonical form* is a Python object that compares, hashes and sorts as DuckDB compares and sorts the value:
-an int for numbers, moments and spans, a Decimal for decimals, the UTF-8 bytes for text. Strategies work on canonical
-forms only, so a strategy knows no types.
+A value's *canonical form* is a Python object that compares and sorts as the value does in DuckDB: an int for numbers,
+timestamps and intervals, a Decimal for decimals, and UTF-8 bytes for text. Strategies use only canonical forms, so they
+are independent of types.
 
-Promises: `hash_sql` gives for every value, extreme ones and NULL too, the number `hash` gives. `coerce` never guesses:
-what a literal means when DuckDB compares it with the column is either certain, or CANNOT_TELL.
-Leaves to others: dates, times and intervals (`temporal_types.py`), which type has which name (`keys.py`), what is
-done with the hashes (the strategies).
+`hash_sql` and `hash` agree for every value, including extremes and NULL. `coerce` never guesses: it returns CANNOT_TELL
+unless a literal's meaning in DuckDB's comparison with the column is certain. Temporal types are in `temporal_types.py`,
+and `keys.py` maps type names to these classes.
 """
 
 from __future__ import annotations
@@ -26,20 +25,20 @@ from .values import sql_literal
 
 
 class _Unknown(Enum):
-    """The class of CANNOT_TELL."""
+    """This is the type of `CANNOT_TELL`."""
 
     CANNOT_TELL = "cannot tell"
 
 
 CANNOT_TELL: Final = _Unknown.CANNOT_TELL
-"""What `coerce` returns for a value whose meaning for the column is not certain: the predicate must not prune."""
+"""`coerce` returns this if a value's meaning for the column is uncertain, so the predicate must not prune."""
 
 
 class KeyType:
-    """One type of key column. The methods take values that are not NULL, except for `hash_sql`.
+    """A `KeyType` handles key columns of the DuckDB type `name`. Only `hash_sql` accepts NULL values.
 
-    name: the DuckDB type. ordered: canonical forms sort as the values do. discrete: they are integers, so that an
-    interval between two of them can be counted out.
+    `ordered` means that canonical forms sort as the values do. `discrete` means that they are integers, so that a range
+    can be enumerated.
     """
 
     ordered = True
@@ -49,44 +48,44 @@ class KeyType:
         self.name = name
 
     def canonical(self, value: Value) -> Any:
-        """The canonical form of a value of this type. Raises DataError 42804 for a value of another one."""
+        """Return the canonical form of a value. Raises DataError (42804) for a value of another type."""
         raise NotImplementedError
 
     def value_of(self, canonical: Any) -> Value:
-        """A value that has this canonical form. Raises DataError if Python has none."""
+        """Return a value with this canonical form. Raises DataError if Python cannot represent it."""
         return canonical
 
     def is_shared(self, canonical: Any) -> bool:  # noqa: ARG002
-        """Whether different values have this canonical form, because Python cannot hold them apart."""
+        """Return whether several values share this canonical form, because Python cannot distinguish them."""
         return False
 
     def hash(self, canonical: Any) -> int:
-        """The stable hash of a canonical form."""
+        """Return the stable hash of a canonical form."""
         raise NotImplementedError
 
     def hash_sql(self, column: str) -> str:
-        """The stable hash of an expression of this type, as a UBIGINT; NULL gives NULL_HASH."""
+        """Return UBIGINT SQL for the stable hash of an expression. NULL gives NULL_HASH."""
         raise NotImplementedError
 
     def comparable_sql(self, column: str) -> str:
-        """An expression of this type as one that can be compared with `literal`."""
+        """Convert an expression of this type so that it can be compared with `literal`."""
         return column
 
     def literal(self, value: Value) -> str:
-        """A value as an SQL expression that can be compared with `comparable_sql`."""
+        """Return a value as SQL that can be compared with `comparable_sql`."""
         return f"CAST({sql_literal(value)} AS {self.name})"
 
     def coerce(self, value: Value) -> Value:
-        """The value of this type that equals a literal or parameter when DuckDB compares both; or CANNOT_TELL."""
+        """Return the value of this type that DuckDB considers equal to a literal or parameter, or CANNOT_TELL."""
         raise NotImplementedError
 
     def mismatch(self, value: Value) -> DataError:
-        """The error for a value that is none of this type."""
+        """Return the error for a value of the wrong type."""
         return DataError(f"{value!r} is not a valid {self.name} value for a shard key", sqlstate="42804")
 
 
 class IntegerType(KeyType):
-    """TINYINT to HUGEINT, signed or not, and BOOLEAN as 0 and 1."""
+    """This type covers TINYINT to HUGEINT, signed or not, and BOOLEAN as 0 and 1."""
 
     discrete = True
     _TEXT = re.compile(r"-?[0-9]{1,18}")
@@ -125,7 +124,7 @@ class IntegerType(KeyType):
 
 
 class DecimalType(KeyType):
-    """DECIMAL(width, scale). Integral values hash as integers do, others by their digits, whatever the scale."""
+    """This type covers DECIMAL. Integral values hash as integers, and others by their digits, whatever the scale."""
 
     _TEXT = re.compile(r"-?[0-9]{1,38}(\.[0-9]{1,38})?")
 
@@ -170,7 +169,7 @@ class DecimalType(KeyType):
         return exact if exact.is_finite() and self._fits(exact) else CANNOT_TELL
 
     def _fits(self, value: Decimal) -> bool:
-        """Whether no digit of `value` is outside of this width and scale."""
+        """Return whether `value` fits this width and scale without rounding."""
         _, digits, exponent = value.as_tuple()
         last = len(digits)
         while last > 1 and digits[last - 1] == 0:
@@ -179,7 +178,7 @@ class DecimalType(KeyType):
         return value == 0 or (lowest >= -self.scale and value.adjusted() < self.width - self.scale)
 
     def _coerce_float(self, value: float) -> Value:
-        """DuckDB casts the column to the literal's type. Even FLOAT keeps apart decimals of 6 digits, and no more."""
+        """Coerce a float, to whose type DuckDB casts the column. A FLOAT distinguishes only 6 decimal digits."""
         if self.width > 6 or value - value != 0.0:
             return CANNOT_TELL
         exact = Decimal(repr(value))
@@ -187,14 +186,14 @@ class DecimalType(KeyType):
 
 
 class FloatType(KeyType):
-    """FLOAT and DOUBLE. −0.0 equals 0.0, all NaN are equal and above infinity."""
+    """This type covers FLOAT and DOUBLE. −0.0 equals 0.0, and all NaNs are equal and sort above infinity."""
 
     discrete = True
     _SIGN = 1 << 63
     _NAN = 0x7FF8_0000_0000_0000
 
     def canonical(self, value: Value) -> int:
-        """The bits of the double as a number that rises with the value."""
+        """Return the bits of the double as an order-preserving integer."""
         if not isinstance(value, float):
             raise self.mismatch(value)
         if value != value:
@@ -244,7 +243,7 @@ class FloatType(KeyType):
 
 
 class TextType(KeyType):
-    """VARCHAR, and ENUM and BIT by their text. DuckDB sorts VARCHAR by UTF-8 bytes, the others in ways of their own."""
+    """This type covers VARCHAR, and ENUM and BIT by their text. Only VARCHAR sorts by its UTF-8 bytes."""
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -284,7 +283,7 @@ class TextType(KeyType):
 
 
 class BlobType(KeyType):
-    """BLOB, sorted by its bytes. It hashes as a VARCHAR of the same bytes does."""
+    """A BLOB sorts by its bytes, and hashes like a VARCHAR with the same bytes."""
 
     def canonical(self, value: Value) -> bytes:
         if isinstance(value, (bytes, bytearray, memoryview)):
@@ -304,7 +303,7 @@ class BlobType(KeyType):
 
 
 class UuidType(KeyType):
-    """UUID, which sorts and hashes as the unsigned integer of 128 bits that it is."""
+    """A UUID sorts and hashes as an unsigned 128-bit integer."""
 
     discrete = True
     _TEXT = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[0-9a-fA-F]{32}")

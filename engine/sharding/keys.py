@@ -1,7 +1,7 @@
-"""The key type of a column by its DuckDB type, and what a literal means for it.
+"""This module maps DuckDB types to key types, and coerces literals to them.
 
-Promises: a type that cannot be in a shard key is refused with an error that names the column and says what to do.
-Leaves to others: what each type does (`key_types.py`, `temporal_types.py`).
+An unsupported type causes an error that names the column and suggests a remedy. The types are implemented in
+`key_types.py` and `temporal_types.py`.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ _DECIMAL = re.compile(r"DECIMAL\(([0-9]+),\s*([0-9]+)\)")
 
 @lru_cache(maxsize=1024)
 def find_key_type(name: str) -> KeyType | None:
-    """The key type of a DuckDB type as DESCRIBE prints it, or None if it cannot be a key."""
+    """Return the key type for a DuckDB type as DESCRIBE prints it, or None if it cannot be a key."""
     if decimal := _DECIMAL.fullmatch(name):
         return DecimalType(name, int(decimal[1]), int(decimal[2]))
     if name.startswith("ENUM(") and name.endswith(")"):
@@ -43,10 +43,10 @@ def find_key_type(name: str) -> KeyType | None:
 
 
 def types_of(key: Sequence[KeyColumn]) -> tuple[KeyType, ...]:
-    """The key types of these columns.
+    """Return the key types of these columns.
 
-    Raises NotSupportedError that names a column which cannot be in a key, and ProgrammingError for no column (42P17)
-    or one that is there twice (42701).
+    Raises NotSupportedError for an unsupported type, and ProgrammingError for an empty key (42P17) or a duplicate
+    column (42701).
     """
     if not key:
         raise ProgrammingError("a shard key requires at least one column", sqlstate="42P17")
@@ -70,11 +70,11 @@ def _type_of(column: KeyColumn) -> KeyType:
 
 
 def coerce(value: Value, duckdb_type: str) -> Value:
-    """The value of this type that equals `value` when DuckDB compares the two, or CANNOT_TELL.
+    """Return the value of this type that DuckDB considers equal to `value`, or CANNOT_TELL.
 
-    value: what a bare SQL literal or a bound parameter is in Python. Of a literal under a CAST, coerce to the type of
-    the CAST first, then to the column's. The result holds for =, IN, <, <=, > and >= alike. NULL stays
-    None. Never raises: whether a literal is an error is for DuckDB to say.
+    `value` is the Python value of a bare literal or a bound parameter. For a literal under a CAST, coerce to the CAST's
+    type first, and then to the column's. The result is valid for =, IN, <, <=, > and >= alike. NULL stays None. This
+    never raises, because DuckDB decides whether a literal is invalid.
     """
     key_type = find_key_type(duckdb_type)
     if value is None:

@@ -1,7 +1,7 @@
-"""Range sharding: shard 0 holds the keys below the first bound, each further shard those from one bound to the next.
+"""This module implements range sharding: each shard holds the keys from the previous bound up to its own.
 
-Keys of several columns compare as tuples, column by column. NULL sorts after every value, as DuckDB sorts it: such keys
-are on the shard that ends with MAXVALUE. Without MAXVALUE, NULL and the keys above the last bound have no shard.
+Multi-column keys compare as tuples. NULL sorts after every value, as in DuckDB, and so belongs to the MAXVALUE shard.
+Without MAXVALUE, NULL and the keys above the last bound have no shard.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .strategy import KeyColumn, Predicates, Value
 from .values import name_list, sql_literal, to_json
 
 Point = tuple[tuple[int, Any], ...]
-"""A place in the order of keys: per column a rank and, if the rank is _VALUE, a canonical form."""
+"""A point is a position in key order. Each column has a rank and, for `_VALUE`, a canonical form."""
 
 _VALUE = 1
 _BEFORE_ALL = (0, None)
@@ -30,11 +30,11 @@ _NULL = (2, None)
 
 @dataclass(frozen=True, slots=True)
 class RangeStrategy:
-    """`SHARD BY RANGE (…) (VALUES LESS THAN (…), …, MAXVALUE)`.
+    """This is `SHARD BY RANGE (…) (VALUES LESS THAN (…), …, MAXVALUE)`.
 
-    bounds: the upper bound of each shard, a value for each key column; strictly ascending, no NULL.
-    has_maxvalue: whether one more shard holds all keys above the last bound.
-    Raises ProgrammingError 42P17 for bounds that are no such list, DataError for values of another type.
+    `bounds` holds each shard's upper bound, strictly ascending, with one non-NULL value per key column. With
+    `has_maxvalue`, one more shard holds all remaining keys. Raises ProgrammingError (42P17) for invalid bounds, and
+    DataError for values of the wrong type.
     """
 
     key: tuple[KeyColumn, ...]
@@ -70,16 +70,16 @@ class RangeStrategy:
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog and the DDL have it."""
+        """Return the strategy's name in the catalog and in DDL."""
         return "range"
 
     @property
     def shard_count(self) -> int:
-        """The number of ranges."""
+        """Return the number of ranges."""
         return len(self.bounds) + self.has_maxvalue
 
     def shard_of(self, values: Sequence[Value]) -> int:
-        """The shard of one complete key. Raises NoShardError above the last bound, DataError for another type."""
+        """Return the shard of a complete key. Raises NoShardError above the last bound, or DataError."""
         shard = bisect_right(self.points, self._point(values))
         if shard == self.shard_count:
             raise NoShardError(
@@ -89,14 +89,14 @@ class RangeStrategy:
         return shard
 
     def shard_sql(self, columns: Sequence[str]) -> str:
-        """The shard number as an expression over these expressions, one for each key column in order."""
+        """Return SQL that computes the shard number from one expression per key column."""
         compared = [
             key_type.comparable_sql(column) for key_type, column in zip(self.types, columns, strict=True)
         ]
         return f"({self._search_sql(compared, 0, len(self.bounds))})::INTEGER"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
-        """The shards whose ranges overlap what the predicates leave of the order of keys."""
+        """Return the shards whose ranges overlap the keys that the predicates allow."""
         restrictions = restrict_key(self.key, self.types, predicates)
         if restrictions is None:
             return frozenset()
@@ -115,19 +115,19 @@ class RangeStrategy:
         return frozenset(shards)
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy."""
+        """Return the DDL clause for this strategy."""
         ranges = [f"VALUES LESS THAN {_bound_sql(bound)}" for bound in self.bounds]
         ranges += ["MAXVALUE"] if self.has_maxvalue else []
         return f"SHARD BY RANGE ({name_list(column.name for column in self.key)}) ({', '.join(ranges)})"
 
     def describe_shard(self, shard: int) -> str:
-        """What the shard holds, for people: `[10, 20)`."""
+        """Return a human-readable description of a shard's range, such as `[10, 20)`."""
         lower = f"[{self._bound_text(shard - 1)}" if shard > 0 else "[MINVALUE"
         upper = f"{self._bound_text(shard)})" if shard < len(self.bounds) else "MAXVALUE]"
         return f"{lower}, {upper}"
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return the JSON form that `sharding.from_json` reads."""
         return {
             "kind": self.kind,
             "key": key_to_json(self.key),
@@ -147,7 +147,7 @@ class RangeStrategy:
         return tuple(key_type.literal(value) for key_type, value in zip(self.types, bound, strict=True))
 
     def _search_sql(self, columns: Sequence[str], first: int, last: int) -> str:
-        """The shard, known to be `first` to `last`, by halving: a key is compared with few of many bounds."""
+        """Return SQL that finds the shard between `first` and `last` by binary search."""
         if first == last:
             return str(first) if first < self.shard_count else "NULL"
         middle = (first + last) // 2
@@ -157,7 +157,7 @@ class RangeStrategy:
         return f"CASE WHEN {_less_sql(columns, self.literals[middle])} THEN {below} ELSE {above} END"
 
     def _overlap(self, prefix: Point, rest: Restriction) -> tuple[int, int]:
-        """The first and the last range with keys that begin with `prefix` and go on as `rest` allows."""
+        """Return the first and last shard with keys that begin with `prefix` and continue as `rest` allows."""
         if len(prefix) == len(self.key):
             only = bisect_right(self.points, prefix)
             return only, only
@@ -170,7 +170,7 @@ class RangeStrategy:
         return first, bisect_left(self.points, (*prefix, _part(rest.upper)))
 
     def _bound_text(self, shard: int) -> str:
-        """An upper bound for people: without a parenthesis if it has one column."""
+        """Format a shard's upper bound, without parentheses if it has one column."""
         bound = self.bounds[shard]
         return sql_literal(bound[0]) if len(bound) == 1 else _bound_sql(bound)
 
@@ -180,7 +180,7 @@ def _part(canonical: Any) -> tuple[int, Any]:
 
 
 def _less_sql(columns: Sequence[str], literals: Sequence[str]) -> str:
-    """Whether a key is less than a bound, column by column; not true if a column that decides is NULL."""
+    """Return SQL that tests whether a key is below a bound. It is not true if the deciding column is NULL."""
     less = f"{columns[0]} < {literals[0]}"
     if len(columns) == 1:
         return less
@@ -188,7 +188,7 @@ def _less_sql(columns: Sequence[str], literals: Sequence[str]) -> str:
 
 
 def _bound_sql(values: Sequence[Value]) -> str:
-    """A bound as our DDL has it, such as `(10, 'a')`. A key that an error names may be of any class."""
+    """Format a bound as in DDL, such as `(10, 'a')`. Keys in error messages may have any Python type."""
     try:
         return f"({', '.join(sql_literal(value) for value in values)})"
     except (DataError, TypeError):

@@ -1,4 +1,4 @@
-"""Reference tables: one copy beside the shards, with which each of them joins."""
+"""This module implements reference tables, which have a single copy that every shard can join."""
 
 from __future__ import annotations
 
@@ -11,43 +11,43 @@ from .strategy import KeyColumn, Predicates, Value
 
 @dataclass(frozen=True, slots=True)
 class ReferenceStrategy:
-    """`REFERENCE`: everything is on shard 0."""
+    """The `REFERENCE` strategy puts all rows on the table's only shard."""
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog has it."""
+        """Return the strategy's name in the catalog."""
         return "reference"
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """No column places a row."""
+        """Return an empty key."""
         return ()
 
     @property
     def shard_count(self) -> int:
-        """One."""
+        """Return 1."""
         return 1
 
     def shard_of(self, values: Sequence[Value]) -> int:  # noqa: ARG002
-        """Shard 0."""
+        """Return shard 0 for every key."""
         return 0
 
     def shard_sql(self, columns: Sequence[str]) -> str:  # noqa: ARG002
-        """Shard 0."""
+        """Return SQL for the constant 0."""
         return "0::INTEGER"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:  # noqa: ARG002
-        """Shard 0."""
+        """Return shard 0, whatever the predicates."""
         return frozenset({0})
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy."""
+        """Return the DDL clause for this strategy."""
         return "REFERENCE"
 
     def describe_shard(self, shard: int) -> str:  # noqa: ARG002
-        """What the shard holds, for people."""
+        """Return a human-readable description of the shard's rows."""
         return "all rows"
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return the JSON form that `sharding.from_json` reads."""
         return {"kind": self.kind}

@@ -1,8 +1,7 @@
-"""What a set of predicates leaves of one key column, in canonical forms.
+"""This module reduces the predicates on a key column to a set or range of canonical forms.
 
-Promises: the canonical form of every value that satisfies the predicates is in the restriction. It may hold more: a
-literal that cannot be compared with certainty restricts nothing, and bounds that several values share are inclusive.
-Leaves to others: which shards that makes (the strategies).
+A restriction contains every value that satisfies the predicates, and may contain more: an uncertain literal restricts
+nothing, and a bound that several values share is inclusive. The strategies map restrictions to shards.
 """
 
 from __future__ import annotations
@@ -17,18 +16,18 @@ from .key_types import CANNOT_TELL, KeyType
 from .strategy import Interval, KeyColumn, OneOf, Predicate, Predicates
 
 MAX_COUNTED = 64
-"""An interval of at most this many values is counted out."""
+"""A range of at most this many values is enumerated."""
 
 MAX_KEYS = 1024
-"""At most this many keys are made of the values of several columns."""
+"""At most this many combinations are enumerated for a multi-column key."""
 
 
 @dataclass(frozen=True, slots=True)
 class Restriction:
-    """The canonical forms that one column may have.
+    """A `Restriction` describes the canonical forms that one column may have.
 
-    values: these only (None among them stands for NULL), and no bounds; or None: all between the bounds.
-    lower, upper: None means unbounded. nullable: whether NULL is allowed too, if values is None.
+    `values` lists them exactly, with None for NULL. If `values` is None, the column may have any value between `lower`
+    and `upper`, where None is unbounded, and also NULL if `nullable` is set.
     """
 
     values: frozenset[Any] | None = None
@@ -39,7 +38,7 @@ class Restriction:
     nullable: bool = True
 
     def admits(self, canonical: Any) -> bool:
-        """Whether a value of this canonical form is between the bounds."""
+        """Return whether a canonical form is within the bounds."""
         if canonical is None:
             return self.nullable
         above = (
@@ -55,7 +54,7 @@ _UNRESTRICTED = Restriction()
 
 
 def restrict(key_type: KeyType, predicates: Sequence[Predicate]) -> Restriction:
-    """What is left of a column of this type if all these predicates hold."""
+    """Return the restriction that all these predicates together impose on a column."""
     found = _UNRESTRICTED
     for predicate in predicates:
         if isinstance(predicate, OneOf):
@@ -68,7 +67,7 @@ def restrict(key_type: KeyType, predicates: Sequence[Predicate]) -> Restriction:
 def restrict_key(
     key: Sequence[KeyColumn], types: Sequence[KeyType], predicates: Predicates
 ) -> list[Restriction] | None:
-    """The restrictions of all key columns in order, or None if no row can satisfy the predicates."""
+    """Return the restrictions of all key columns in order, or None if no row can satisfy the predicates."""
     found = [
         restrict(key_type, predicates.get(column.name, ()))
         for column, key_type in zip(key, types, strict=True)
@@ -77,7 +76,7 @@ def restrict_key(
 
 
 def possible_keys(restrictions: Sequence[Restriction]) -> list[tuple[Any, ...]] | None:
-    """All keys, in canonical form, that the restrictions leave; None if they are not finite or too many."""
+    """Enumerate the allowed keys in canonical form, or return None if they are unbounded or too many."""
     count = 1
     sets: list[frozenset[Any]] = []
     for restriction in restrictions:
@@ -96,14 +95,14 @@ def _with_values(found: Restriction, key_type: KeyType, predicate: OneOf) -> Res
             return found
         values.add(None if coerced is None else key_type.canonical(coerced))
     both = frozenset(values if found.values is None else found.values & values)
-    # Not `replace`, which takes longer than all the rest: this runs for every routed statement.
+    # Avoid `replace`, which is slower than all the rest. This runs for every routed statement.
     return Restriction(
         both, found.lower, found.upper, found.lower_inclusive, found.upper_inclusive, found.nullable
     )
 
 
 def _with_bounds(found: Restriction, key_type: KeyType, predicate: Interval) -> Restriction:
-    """`found` between these bounds too; of types that sort in ways of their own, only NULL is left out."""
+    """Narrow `found` by a range predicate. For unordered types, this excludes only NULL."""
     found = replace(found, nullable=False)
     if not key_type.ordered:
         return found
@@ -121,7 +120,7 @@ def _with_bounds(found: Restriction, key_type: KeyType, predicate: Interval) -> 
 
 
 def _bound(key_type: KeyType, value: Any, inclusive: bool) -> tuple[Any, bool]:
-    """The canonical form of a bound, or None for no bound, and whether it is inclusive."""
+    """Return the canonical form of a bound, or None for no bound, and whether it is inclusive."""
     coerced = None if value is None else key_type.coerce(value)
     if coerced is None or coerced is CANNOT_TELL:
         return None, True
@@ -130,7 +129,7 @@ def _bound(key_type: KeyType, value: Any, inclusive: bool) -> tuple[Any, bool]:
 
 
 def _settled(found: Restriction, key_type: KeyType) -> Restriction:
-    """`found` in its simplest form: values without bounds, no values if nothing is left, few values counted out."""
+    """Simplify a restriction: filter its values by its bounds, and enumerate a small or empty range."""
     if found.values is not None:
         if found.lower is None and found.upper is None and found.nullable:
             return found

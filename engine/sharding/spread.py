@@ -1,8 +1,7 @@
-"""Spreading evenly: rows without a key are dealt to the shards in turn.
+"""This module implements round-robin sharding, for tables without a shard key.
 
-A row says nothing about where it belongs, so there is no expression for its shard: `row_number() OVER ()` would make
-DuckDB scan with one thread, and `random()` gives each run another answer and few rows no even spread. Whoever loads
-rows deals out slices of its batches (`executor/dml/scatter.py`).
+No expression gives a row's shard: `row_number() OVER ()` would make DuckDB scan with one thread, and `random()` is not
+repeatable and is uneven for few rows. The loader instead distributes slices of its batches (`executor/dml/scatter.py`).
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from .strategy import KeyColumn, Predicates, Value
 
 @dataclass(frozen=True, slots=True)
 class SpreadStrategy:
-    """`SHARD BY EVENLY SHARDS n`, n from 1 to 4096. Raises ProgrammingError 22023 for another n."""
+    """This is `SHARD BY EVENLY SHARDS n`. Raises ProgrammingError (22023) unless n is 1 to 4096."""
 
     shard_count: int
 
@@ -27,36 +26,36 @@ class SpreadStrategy:
 
     @property
     def kind(self) -> str:
-        """The name of the strategy, as the catalog has it."""
+        """Return the strategy's name in the catalog."""
         return "spread"
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """No column places a row."""
+        """Return an empty key."""
         return ()
 
     def shard_of(self, values: Sequence[Value]) -> int:  # noqa: ARG002
-        """Raise NotSupportedError: no value tells the shard."""
+        """Raise NotSupportedError, because no value determines the shard."""
         raise _no_key()
 
     def shard_sql(self, columns: Sequence[str]) -> str:  # noqa: ARG002
-        """Raise NotSupportedError: no expression tells the shard."""
+        """Raise NotSupportedError, because no expression determines the shard."""
         raise _no_key()
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:  # noqa: ARG002
-        """All shards, whatever the predicates say."""
+        """Return all shards, whatever the predicates."""
         return frozenset(range(self.shard_count))
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy."""
+        """Return the DDL clause for this strategy."""
         return f"SHARD BY EVENLY SHARDS {self.shard_count}"
 
     def describe_shard(self, shard: int) -> str:  # noqa: ARG002
-        """What the shard holds, for people."""
+        """Return a human-readable description of a shard's rows."""
         return f"an even share of {self.shard_count}"
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return the JSON form that `sharding.from_json` reads."""
         return {"kind": self.kind, "shards": self.shard_count}
 
 

@@ -1,15 +1,15 @@
-"""The hash that places rows: the same number in Python and in SQL, on every machine and in every version.
+"""This module implements the shard hash, which is identical in Python and SQL, on every machine and version.
 
-A hash is an integer from 0 to 2^32 − 1. `docs/specifications/stable-hash.md` specifies it and publishes test vectors.
-What it hashes is an integer of any width, or bytes; `key_types.py` turns every key value into one of the two.
+A hash is an integer from 0 to 2^32 − 1. `docs/specifications/stable-hash.md` specifies it, with test vectors. The input
+is an integer of any width, or bytes, to which `key_types.py` converts every key value. DuckDB's own `hash()` is not
+used, because it may change between versions.
 
-Promises: equal integers hash equal, whatever the width of their columns. The order of the parts of a key matters.
-No product or sum of the SQL forms passes 2^64, because DuckDB raises an error where C would wrap around.
-Leaves to others: DuckDB's own `hash()`, which may change between its versions, is not used.
+Equal integers have equal hashes, whatever their column width. The order of a key's columns matters. No product or sum
+in the SQL forms exceeds 2^64, because DuckDB raises an error where C would wrap around.
 
-Why this mix: it uses its input once, so the SQL of a key of many columns grows with their number, and stays short.
-It costs 28 ns a row on one thread. DuckDB has no wrapping multiplication, so the modulo by a prime does the folding,
-and the exclusive or between two of them keeps the whole from being linear.
+The mix uses its input only once, so the SQL grows linearly with the number of key columns. It costs 28 ns per row on
+one thread. DuckDB has no wrapping multiplication, so a prime modulus does the folding, and an XOR between rounds keeps
+the function nonlinear.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ LATER_ROUNDS = (
     (0xC2B2_AE3D, 0x27D4_EB2F, 4_294_967_279),
     (0xD6E8_FEB9, 0x1656_67B1, 4_294_967_231),
 )
-"""(multiplier, addend, prime) of the second and the third round."""
+"""These are the (multiplier, addend, prime) of the second and third rounds."""
 
 NULL_STAND_IN = 0x4E55_4C4C_4E55_4C4C
-"""The integer as which NULL is hashed."""
+"""NULL is hashed as this integer."""
 
 
 def mix(low: int, high: int) -> int:
-    """The hash of two halves of 32 bits each."""
+    """Return the hash of two 32-bit halves."""
     state = ((low * FIRST_MULTIPLIER + high) ^ FLIP) % FIRST_PRIME
     for multiplier, addend, prime in LATER_ROUNDS:
         state = ((state * multiplier + addend) ^ FLIP) % prime
@@ -43,7 +43,7 @@ def mix(low: int, high: int) -> int:
 
 
 def mix_sql(low: str, high: str) -> str:
-    """`mix` of two UBIGINT expressions below 2^32."""
+    """Return SQL for `mix` of two UBIGINT expressions below 2^32."""
     state = f"(system.main.xor({low} * {FIRST_MULTIPLIER} + {high}, {FLIP}) % {FIRST_PRIME})"
     for multiplier, addend, prime in LATER_ROUNDS:
         state = f"(system.main.xor({state} * {multiplier} + {addend}, {FLIP}) % {prime})"
@@ -54,7 +54,7 @@ NULL_HASH = mix(NULL_STAND_IN & MASK_32, NULL_STAND_IN >> 32)
 
 
 def hash_integer(value: int) -> int:
-    """The hash of an integer from −2^127 to 2^128 − 1. What fits 64 bits, signed or not, needs one mix."""
+    """Hash an integer from −2^127 to 2^128 − 1. A 64-bit value, signed or not, needs only one mix."""
     word = mix(value & MASK_32, value >> 32 & MASK_32)
     if -(1 << 63) <= value < 1 << 64:
         return word
@@ -62,19 +62,19 @@ def hash_integer(value: int) -> int:
 
 
 def hash_integer_sql(integer: str) -> str:
-    """`hash_integer` of an expression of type BIGINT; NULL gives NULL_HASH."""
+    """Return SQL for `hash_integer` of a BIGINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::BIGINT)"
     return mix_sql(f"({given} & {MASK_32})::UBIGINT", f"({given} >> 32 & {MASK_32})::UBIGINT")
 
 
 def hash_unsigned_sql(integer: str) -> str:
-    """`hash_integer` of an expression of type UBIGINT; NULL gives NULL_HASH."""
+    """Return SQL for `hash_integer` of a UBIGINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::UBIGINT)"
     return mix_sql(f"({given} & {MASK_32})", f"({given} >> 32)")
 
 
 def hash_wide_sql(integer: str, type_: str) -> str:
-    """`hash_integer` of an expression of this type, HUGEINT or UHUGEINT; NULL gives NULL_HASH."""
+    """Return SQL for `hash_integer` of a HUGEINT or UHUGEINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::{type_})"
     words = [f"({given} >> {shift} & {MASK_32})::UBIGINT" for shift in (0, 32, 64, 96)]
     word = mix_sql(words[0], words[1])
@@ -84,21 +84,21 @@ def hash_wide_sql(integer: str, type_: str) -> str:
 
 
 def hash_bytes(data: bytes) -> int:
-    """The hash of bytes: the last four of their MD5 digest as a little-endian integer."""
+    """Return the last four bytes of the MD5 digest as a little-endian integer."""
     return int.from_bytes(md5(data, usedforsecurity=False).digest()[12:], "little")
 
 
 def hash_bytes_sql(data: str) -> str:
-    """`hash_bytes` of a VARCHAR (its UTF-8 bytes) or BLOB expression; NULL gives NULL_HASH."""
-    # md5_number reads the digest as little-endian. md5_number_upper would be nearer, and is five times slower.
+    """Return SQL for `hash_bytes` of a BLOB, or of a VARCHAR's UTF-8 bytes. NULL gives NULL_HASH."""
+    # md5_number reads the digest as little-endian. md5_number_upper would be more direct, but is five times slower.
     return f"coalesce(system.main.md5_number({data}) >> 96, {NULL_HASH})::UBIGINT"
 
 
 def combine(hashes: Iterable[int]) -> int:
-    """The hash of a key of one or more parts, from the hashes of the parts in their order."""
+    """Combine the hashes of a key's columns, in order, into the hash of the key."""
     return reduce(mix, hashes)
 
 
 def combine_sql(hashes: Iterable[str]) -> str:
-    """`combine` of UBIGINT expressions."""
+    """Return SQL for `combine` of UBIGINT expressions."""
     return reduce(mix_sql, hashes)

@@ -1,14 +1,14 @@
-"""The interface of every sharding strategy, and the set of predicates they are asked about.
+"""This module defines the interface of sharding strategies, and the predicates by which they prune.
 
-A strategy answers three questions about one table's key:
-- `shard_of(values)`: which shard holds this key (one key, in Python; used for routing);
-- `shard_sql(columns)`: the same as a DuckDB expression over key columns (in bulk; used for loading);
-- `shards_for(predicates)`: which shards can hold a row that satisfies all these predicates (used for pruning).
+- `shard_of(values)` gives the shard of one key in Python, for routing.
+- `shard_sql(columns)` gives the same as a DuckDB expression over key columns, for bulk loading.
+- `shards_for(predicates)` gives the shards that can hold a matching row, for pruning.
 
-Promises: the three agree. `shard_of(v)` is in `shards_for(p)` whenever key v satisfies p, and `shard_sql` gives the
-number `shard_of` gives for every value of the declared type. Placement never changes between versions and machines.
-The expressions call functions by their full names: a macro of the user may have the name alone.
-Leaves to others: parsing predicates out of SQL (`planner/route.py`), where shards live (`catalog`).
+The three agree: `shard_of(v)` is in `shards_for(p)` whenever key v satisfies p, and `shard_sql` equals `shard_of` for
+every value of the declared type. Placement never changes between versions or machines. The expressions use fully
+qualified function names, which user macros cannot shadow.
+
+`planner/route.py` extracts predicates from SQL, and `catalog` records where shards are stored.
 """
 
 from __future__ import annotations
@@ -19,13 +19,14 @@ from typing import Any, Protocol
 from ..lazy import dataclass
 
 Value = Any
-"""A key value as DuckDB's Python client returns it: None, bool, int, float, Decimal, str, bytes, date, time,
-datetime (naive or aware), timedelta, UUID."""
+"""A key value is what DuckDB's Python client returns: None, bool, int, float, Decimal, str, bytes, date, time, datetime
+(naive or aware), timedelta or UUID.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class KeyColumn:
-    """One column of a shard key: its name and its DuckDB type as DESCRIBE prints it, such as `DECIMAL(15,2)`."""
+    """This is one column of a shard key. Its `type` is as DESCRIBE prints it, such as `DECIMAL(15,2)`."""
 
     name: str
     type: str
@@ -51,53 +52,53 @@ class Interval:
 Predicate = OneOf | Interval
 
 Predicates = Mapping[str, Sequence[Predicate]]
-"""Predicates by key column name; all of them must hold. A column that is absent is not restricted."""
+"""This maps key column names to predicates that must all hold. An absent column is unrestricted."""
 
 
 class Strategy(Protocol):
-    """How the rows of one table are placed on its shards, numbered 0 to shard_count − 1."""
+    """A strategy places the rows of a table on its shards, which are numbered from 0."""
 
     @property
     def kind(self) -> str:
-        """`hash`, `consistent hash`, `range`, `directory`, `reference` or `spread`."""
+        """Return `hash`, `consistent hash`, `range`, `directory`, `reference` or `spread`."""
         ...
 
     @property
     def key(self) -> tuple[KeyColumn, ...]:
-        """The key columns; empty for `reference` and `spread`."""
+        """Return the key columns, of which `reference` and `spread` have none."""
         ...
 
     @property
     def shard_count(self) -> int:
-        """How many shards the table has; 1 for `reference`."""
+        """Return the number of shards, which is 1 for `reference`."""
         ...
 
     def shard_of(self, values: Sequence[Value]) -> int:
-        """The shard of one complete key, values in the order of `key`, already of the key's types.
+        """Return the shard of a complete key, whose values must match the order and types of `key`.
 
-        Raises NoShardError if no shard takes it, and NotSupportedError for `spread`, where no value tells the shard.
+        Raises NoShardError if no shard accepts the key, and NotSupportedError for `spread`.
         """
         ...
 
     def shard_sql(self, columns: Sequence[str]) -> str:
-        """A deterministic DuckDB expression of type INTEGER over these (already quoted) SQL expressions.
+        """Return a deterministic INTEGER expression for the shard, given already quoted key expressions.
 
-        It is NULL for a row that has no shard. Raises NotSupportedError for `spread`: its rows are dealt as they come.
+        It is NULL for a row without a shard. Raises NotSupportedError for `spread`, which is round robin.
         """
         ...
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
-        """The shards that can hold a row for which all `predicates` are true. May be empty. Never too few."""
+        """Return a superset of the shards that can hold a row satisfying all `predicates`. It may be empty."""
         ...
 
     def clause(self) -> str:
-        """The DDL clause that makes this strategy, such as `SHARD BY HASH (k) SHARDS 4`."""
+        """Return the DDL clause for this strategy, such as `SHARD BY HASH (k) SHARDS 4`."""
         ...
 
     def describe_shard(self, shard: int) -> str:
-        """What the shard holds, for people: `hash`, `[10, 20)`, `'a', 'b'`, `default`, `all rows`."""
+        """Return a human-readable description of a shard's keys, such as `[10, 20)` or `default`."""
         ...
 
     def to_json(self) -> dict[str, Any]:
-        """A JSON object from which `sharding.from_json` makes an equal strategy."""
+        """Return a JSON object from which `sharding.from_json` builds an equal strategy."""
         ...

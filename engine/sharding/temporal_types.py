@@ -1,11 +1,12 @@
-"""Dates, times, timestamps and intervals as key columns.
+"""This module implements the key types for dates, times, timestamps and intervals.
 
-DuckDB's are wider than Python's: years to 294,246, `infinity`, nanoseconds, a time of 24:00:00. DuckDB's client gives
-`infinity` as the last moment of year 9999, and what Python cannot hold as text. So
-- every date or timestamp before year 2 has the canonical form of the first moment of year 2, every one after year 9998
-  that of the last moment of year 9998 (one year is left at each end, because a time zone shifts what is returned);
-- nanoseconds are cut off, towards 1970, as the client does it.
-Such values are placed together, and predicates about them prune less; no row is lost.
+DuckDB's types are wider than Python's: they have years up to 294,246, `infinity`, nanoseconds and 24:00:00. DuckDB's
+client returns `infinity` as the end of year 9999, and values that Python cannot represent as text. Therefore:
+
+- Canonical dates and timestamps are clamped to the years 2 to 9998. The margin of one year allows for time zone shifts.
+- Nanoseconds are truncated towards 1970, as the client does.
+
+Such values are placed together and prune less, but no row is lost.
 """
 
 from __future__ import annotations
@@ -27,18 +28,18 @@ _LAST_DAY = (date(9998, 12, 31) - date(1970, 1, 1)).days
 
 
 class _Calendar(KeyType):
-    """What dates and timestamps share: the ends between which they are held apart."""
+    """This base class clamps dates and timestamps to the range from `first` to `last`."""
 
     discrete = True
     first = 0
     last = 0
 
     def within(self, canonical: int) -> int:
-        """`canonical`, or the end that it is beyond."""
+        """Clamp a canonical form to the supported range."""
         return min(max(canonical, self.first), self.last)
 
     def beyond(self, text: str) -> int:
-        """The end that a text stands for: the client returns text for years that Python does not have."""
+        """Return the clamped form of a string, which the client returns for years outside Python's range."""
         if "(BC)" in text or text == "-infinity":
             return self.first
         if re.match(r"[0-9]{5,}-", text) or text == "infinity":
@@ -62,7 +63,7 @@ class _Calendar(KeyType):
 
 
 class DateType(_Calendar):
-    """DATE: days since 1970-01-01."""
+    """The canonical form of a DATE is the number of days since 1970-01-01."""
 
     first = _FIRST_DAY
     last = _LAST_DAY
@@ -93,7 +94,7 @@ class DateType(_Calendar):
 
 
 class TimestampType(_Calendar):
-    """TIMESTAMP of every precision, with and without time zone: microseconds since 1970-01-01."""
+    """The canonical form of every TIMESTAMP type is the number of microseconds since 1970-01-01."""
 
     first = _FIRST_DAY * _DAY_US
     last = (_LAST_DAY + 1) * _DAY_US - 1
@@ -147,12 +148,12 @@ class TimestampType(_Calendar):
             value = datetime(value.year, value.month, value.day)
         if not isinstance(value, datetime) or (value.tzinfo is not None) != self.zoned:
             return CANNOT_TELL
-        # A text is rounded to the precision of the column, so one that is finer could equal a neighbour.
+        # A string is rounded to the column's precision, so a finer value could equal a neighboring one.
         return value if value.microsecond % self.step_us == 0 else CANNOT_TELL
 
 
 class TimeType(KeyType):
-    """TIME and TIME_NS: microseconds since midnight. The client returns 24:00:00 as text."""
+    """The canonical form of TIME and TIME_NS is microseconds since midnight. The client returns 24:00:00 as text."""
 
     discrete = True
     _TEXT = re.compile(r"[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,6})?")
@@ -189,9 +190,9 @@ class TimeType(KeyType):
 
 
 class ZonedTimeType(KeyType):
-    """TIME WITH TIME ZONE: local microseconds since midnight and the offset in seconds, both in one integer."""
+    """The canonical form of TIME WITH TIME ZONE packs local microseconds and the offset into one integer."""
 
-    ordered = False  # DuckDB sorts by the moment in UTC first.
+    ordered = False  # DuckDB sorts by the UTC time first.
     _OFFSETS = 1 << 17
     _TEXT = re.compile(r"24:00:00([+-])([0-9]{2})(?::([0-9]{2}))?(?::([0-9]{2}))?")
 
@@ -229,7 +230,7 @@ class ZonedTimeType(KeyType):
 
 
 class IntervalType(KeyType):
-    """INTERVAL: microseconds, with DuckDB's months of 30 days and days of 24 hours."""
+    """The canonical form of an INTERVAL is microseconds, with DuckDB's 30-day months and 24-hour days."""
 
     discrete = True
 
@@ -273,7 +274,7 @@ def _time_of(since_midnight_us: int, zone: timezone | None) -> time:
 
 
 def _parsed(kind: type[date] | type[time], text: str) -> Value:
-    """`text` in ISO 8601 as a `kind`; CANNOT_TELL if there is no such day or hour."""
+    """Parse ISO 8601 text as a `kind`, or return CANNOT_TELL if it is invalid."""
     try:
         return kind.fromisoformat(text)
     except ValueError:

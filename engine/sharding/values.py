@@ -1,8 +1,8 @@
-"""Key values in the catalog's JSON and in our DDL.
+"""This module serializes key values for the catalog's JSON and for DDL.
 
-Promises: `from_json(to_json(v))` equals v and has its class, for every class of value that DuckDB's client returns for
-a key; the JSON is plain, so NaN and infinity are strings in it. `sql_literal(v)`, cast to the key's type, is v again.
-Leaves to others: which values a type has (`key_types.py`, `temporal_types.py`).
+`from_json(to_json(v))` preserves the value and class of every key value that DuckDB's client returns. The JSON is
+standard, so NaN and infinity are strings. Casting `sql_literal(v)` to the key's type gives v again. The types are
+defined in `key_types.py` and `temporal_types.py`.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ _PLAIN_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
 def to_json(value: Value) -> Any:
-    """NULL, Booleans, integers and strings as they are; every other value as an object {its kind: its text}."""
+    """Encode a value as an object {kind: text}. NULL, Booleans, integers and strings are returned unchanged."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
     if type(value) not in _TO_TEXT:
@@ -57,7 +57,7 @@ def to_json(value: Value) -> Any:
 
 
 def from_json(value: Any) -> Value:
-    """The value from which `to_json` made this. Raises CatalogFileError if it made no such thing."""
+    """Decode the output of `to_json`. Raises CatalogFileError for anything else."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
     try:
@@ -68,7 +68,7 @@ def from_json(value: Any) -> Value:
 
 
 def sql_literal(value: Value) -> str:
-    """An SQL expression without columns that is `value` when it is cast to the type of its key."""
+    """Return a constant SQL expression that equals `value` when it is cast to the key's type."""
     if value is None:
         return "NULL"
     if isinstance(value, bool):
@@ -84,10 +84,10 @@ def sql_literal(value: Value) -> str:
         return quote_string(value.isoformat(sep=" "))
     if isinstance(value, (date, time)):
         return quote_string(value.isoformat())
-    # A query text cannot hold the character 0.
+    # SQL text cannot contain a NUL character.
     return " || chr(0) || ".join(quote_string(part) for part in str(value).split("\0"))
 
 
 def name_list(names: Iterable[str]) -> str:
-    """Names for a clause, with quotes where they need them, such as `a, "b c"`."""
+    """Return comma-separated names, quoted where necessary, such as `a, "b c"`."""
     return ", ".join(name if _PLAIN_NAME.fullmatch(name) else quote_identifier(name) for name in names)

@@ -1,4 +1,4 @@
-"""Rows that DuckDB reads from Python while a statement runs."""
+"""This module streams Arrow batches from Python into a running DuckDB statement."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ _PROJECTED = "__duckraft_projected"
 def arriving(
     connection: duck.Connection, name: str, schema: pa.Schema, batches: Iterable[pa.RecordBatch]
 ) -> Iterator[None]:
-    """While the block runs, `connection` has `batches` as the table `name`, to be read once. Raises errors.Error.
+    """Register `batches` as the table `name` for a single scan inside the block. Raises errors.Error.
 
-    What they raise ends the statement that reads them, and comes out of the block as it is: DuckDB would pass on its
-    traceback, as a text.
+    An exception from `batches` aborts the statement and is re-raised unchanged, since DuckDB would pass on only its
+    traceback as text.
     """
     import pyarrow as pa
 
@@ -32,10 +32,10 @@ def arriving(
     try:
         yield
     except BaseException as error:
-        with suppress(Error):  # The end of the failed transaction takes it away.
+        with suppress(Error):  # Rolling back the failed transaction removes the view anyway.
             duck.guarded(lambda: connection.unregister(name))
         raise (failure[0] if failure and isinstance(error, Exception) else error) from None
-    duck.guarded(lambda: connection.unregister(name))  # It is a statement: if it fails, the rows are lost.
+    duck.guarded(lambda: connection.unregister(name))  # If this statement fails, the rows are lost.
 
 
 def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:
@@ -47,9 +47,9 @@ def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Ite
 
 
 def projected(connection: duck.Connection, batch: pa.RecordBatch, select: str) -> list[pa.RecordBatch]:
-    """Return a select list over some rows, in any order. Raises errors.Error.
+    """Evaluate a select list over a batch, and return the rows in any order. Raises errors.Error.
 
-    connection: must be no session's, since it keeps a view of the exhausted stream.
+    `connection` must not belong to a session, since it keeps a view of the exhausted stream.
     """
     import pyarrow as pa
 

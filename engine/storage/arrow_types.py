@@ -1,4 +1,4 @@
-"""The Arrow types that DuckDB reads as its own without a cast, and the parsing of texts into them without DuckDB."""
+"""This module lists the Arrow types that DuckDB reads without a cast, and parses strings into them without DuckDB."""
 
 from __future__ import annotations
 
@@ -21,9 +21,10 @@ _CERTAIN = {
     "TIMESTAMP WITH TIME ZONE": rf"{_MOMENT}(Z|[-+](0\d|1[0-4])(:[0-5]\d)?)",
     "BOOLEAN": "t|f|true|false",
 }
-"""The texts of each type that mean the same to Arrow and to DuckDB, in any session.
+"""Strings that match these patterns mean the same to Arrow and to DuckDB, in any session.
 
-Integers and UUIDs are checked without a pattern, since compiling one takes as long as parsing a small batch."""
+Integers and UUIDs are checked without a pattern, since compiling one takes as long as parsing a small batch.
+"""
 _ONLY_ONES = bytes.maketrans(b"0123456789", b"1" * 10)
 _HYPHENS = (8, 13, 18, 23)
 _TYPES: Mapping[str, pa.DataType] = {
@@ -38,7 +39,7 @@ _TYPES: Mapping[str, pa.DataType] = {
     "BOOLEAN": pa.bool_(),
     "VARCHAR": pa.string(),
 }
-compute: Any = pyarrow.compute  # Its functions are made when it is imported, which no type checker sees.
+compute: Any = pyarrow.compute  # Its functions are generated on import, so type checkers cannot see them.
 
 
 def has_types(schema: pa.Schema, columns: Sequence[Column]) -> bool:
@@ -47,7 +48,7 @@ def has_types(schema: pa.Schema, columns: Sequence[Column]) -> bool:
 
 
 def parsed(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBatch | None:
-    """Return texts as the values of these columns, or None if DuckDB has to judge any of them."""
+    """Parse string arrays as the types of these columns, or return None if any value needs DuckDB's parser."""
     if not all(
         column.type in _TYPES and one.type == pa.string() for column, one in zip(columns, texts, strict=True)
     ):

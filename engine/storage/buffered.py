@@ -1,9 +1,10 @@
-"""Arrow rows in memory, which DuckDB scans in place, as often as a query needs.
+"""This module buffers Arrow rows in memory, where DuckDB can scan them in place any number of times.
 
-Copying a few rows into a table takes longer than the query that reads them, and of a stream DuckDB does not know how
-many rows it has, so it orders joins badly. Unlike a table, these rows have no distinct counts.
-That relies on `duckdb._sources`, which DuckDB does not promise. Without it a source cannot report its size and still
-leave all filters to DuckDB, and Arrow compares NaN otherwise.
+Copying a few rows into a table takes longer than the query that reads them. A stream has no row count, so DuckDB would
+order joins badly. Unlike a table, buffered rows have no distinct counts.
+
+This relies on the private module `duckdb._sources`. Without it a source cannot report its size and still leave all
+filters to DuckDB, and Arrow's filters compare NaN differently.
 """
 
 from __future__ import annotations
@@ -18,19 +19,19 @@ from .. import interruption
 
 _MOST_BYTES = 64 << 20
 _SHARE = 32
-"""Of the memory limit, so that some queries at a time stay well within it."""
+"""The memory limit is divided by this, so that several concurrent queries stay well within it."""
 
 
 class BufferedRows(ArrowScanSource):
-    """A relation to `duck.register`."""
+    """This is an Arrow table that can be passed to `duck.register`."""
 
     schema_is_stable = True
     obj: pa.Table
     reported_share = 1.0
-    """Of its rows, what DuckDB is to expect."""
+    """DuckDB is told to expect this fraction of the rows."""
 
     def rows(self) -> int:
-        """DuckDB's estimate of the scan."""
+        """Return the cardinality estimate for DuckDB."""
         return ceil(float(self.obj.num_rows) * self.reported_share)
 
     def __arrow_c_schema__(self) -> object:
@@ -41,13 +42,13 @@ class BufferedRows(ArrowScanSource):
 
 
 class RowBuffer:
-    """The memory that one query may use for such rows. It is outside of DuckDB's `memory_limit`."""
+    """This is one query's budget for buffered rows, which DuckDB's `memory_limit` does not cover."""
 
     def __init__(self, limit_bytes: int | None) -> None:
         self._free_bytes = _MOST_BYTES if limit_bytes is None else min(_MOST_BYTES, limit_bytes // _SHARE)
 
     def read(self, rows: pa.RecordBatchReader) -> BufferedRows | pa.RecordBatchReader:
-        """All rows: buffered if they fit into what is left, or else as a stream. Raises errors.Error."""
+        """Return the rows buffered if they fit the remaining budget, or else as a stream. Raises errors.Error."""
         batches, size = [], 0
         for batch in rows:
             interruption.check()

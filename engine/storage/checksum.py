@@ -1,14 +1,14 @@
-"""A checksum of a table's rows: equal where two tables have the same rows, each as often, in whatever order.
+"""This module computes an order-independent checksum of a table's rows, in which duplicates count.
 
-A value is `N` for NULL, or else the bytes of its text, their number and a colon in front: `5:apple`. The text is what
-DuckDB prints, with UTC as the time zone. A row is its values in the order of the columns; of its MD5 digest, the last
-eight bytes are a little-endian integer. The checksum is the sum of these integers modulo 2^64.
-Values that DuckDB takes for equal, as it does 0.0 and -0.0, or 30 days and a month, may differ between a shard and its
-copy: an UPDATE leaves the one where the other was to be written, depending on what it finds in memory. Columns of such
-types therefore count by what they are equal to.
-Promises: everything else counts to the last bit, whatever macros there are. It costs about two microseconds a row on
-one thread, all in DuckDB.
-Leaves to others: which tables to compare, and on which snapshot.
+NULL is encoded as `N`, and any other value as its byte length, a colon and its text: `5:apple`. The text is what DuckDB
+prints in the time zone UTC. A row is the concatenation of its values in column order. The checksum is the sum, modulo
+2^64, of the last eight bytes of each row's MD5 digest as a little-endian integer.
+
+Values that DuckDB considers equal, such as 0.0 and -0.0, or 30 days and a month, may differ between a shard and its
+copy: depending on what is in memory, an UPDATE may leave the old one in place. Such columns are therefore normalized.
+
+All other values count to the last bit, regardless of user macros. The cost is about two microseconds per row on one
+thread, all in DuckDB. The caller chooses the tables and the snapshot.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from . import duck
 
 @dataclass(frozen=True, slots=True)
 class Checksum:
-    """How many rows there are, and their checksum: an integer of 64 bits."""
+    """This holds a row count and the 64-bit checksum of those rows."""
 
     rows: int
     value: int
@@ -33,7 +33,7 @@ class Checksum:
 
 
 class TablePart(NamedTuple):
-    """What a shard of the database has of a table. It sorts by the table's name."""
+    """This identifies one shard's part of a table, and sorts by the table's name."""
 
     schema: str
     table: str
@@ -44,16 +44,16 @@ Checksums = Mapping[TablePart, Checksum]
 
 
 def checksum(connection: duck.Connection, table: str, columns: Sequence[Column]) -> Checksum:
-    """That of the rows that a connection sees, which has the settings of `settle`. Raises errors.Error.
+    """Return the checksum of the rows that a connection sees. Raises errors.Error.
 
-    table: its full, quoted name.
+    The connection must have the settings of `settle`, and `table` must be a fully qualified, quoted name.
     """
     ((rows, total),) = duck.rows(connection, _sql(table, columns))
     return Checksum(rows, total % (1 << 64))
 
 
 def _sql(table: str, columns: Sequence[Column]) -> str:
-    """A query for the number of rows and the sum of their digests."""
+    """Return a query for the number of rows and the sum of their digests."""
     values = ", ".join(_value(column) for column in columns) or "''"
     digest = f"system.main.md5_number_lower(system.main.concat({values}))"
     return f"SELECT count(*), coalesce(system.main.sum(CAST({digest} AS HUGEINT)), 0) FROM {table}"

@@ -1,6 +1,6 @@
-"""The classes in which DuckDB's Python client has types, values of a type, and kinds of functions.
+"""This module re-exports the DuckDB client's classes for types, typed values and function kinds.
 
-Ours takes and gives the same.
+duckraft's Python API accepts and returns the same classes.
 """
 
 from __future__ import annotations
@@ -40,4 +40,4 @@ __all__ = [
 VALUES = {
     name: kind for name, kind in vars(duckdb).items() if isinstance(kind, type) and issubclass(kind, Value)
 }
-"""`Value` and its subclasses, such as `DecimalValue`, by their names."""
+"""This maps names to `Value` and its subclasses, such as `DecimalValue`."""

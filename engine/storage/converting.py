@@ -1,7 +1,7 @@
-"""A DuckDB without tables that a process has for turning frames into rows, and rows into frames.
+"""This module provides an empty DuckDB instance per process for converting between data frames and rows.
 
-So values are what DuckDB's own client makes of them, also where the database is on a server.
-Leaves to others: what is converted (`gateway/results/frames.py`, `dbapi/lending.py`).
+Values thus match those of DuckDB's own client, even if the database is on a server. The conversions are in
+`gateway/results/frames.py` and `dbapi/lending.py`.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 @contextmanager
 def converter() -> Iterator[duck.Connection]:
-    """A connection to it, for one block and one thread. Raises errors.Error."""
+    """Yield a connection to the conversion instance, for use by one thread. Raises errors.Error."""
     with closing(_instance(os.getpid()).cursor()) as connection:
         yield connection
 
@@ -33,7 +33,10 @@ def _instance(process: int) -> duck.Connection:  # noqa: ARG001  (a forked child
 
 @lru_cache(maxsize=256)
 def exported_schema(columns: tuple[Column, ...], zone: str = "") -> pa.Schema:
-    """The Arrow schema that DuckDB's client exports for columns. zone: if not this process's. Raises errors.Error."""
+    """Return the Arrow schema that DuckDB's client exports for these columns.
+
+    `zone` overrides the time zone of the process. Raises errors.Error.
+    """
     nulls = ", ".join(f"CAST(NULL AS {one.type}) AS {quote_identifier(one.name)}" for one in columns)
     with converter() as connection:
         if zone:

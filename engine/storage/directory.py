@@ -1,17 +1,17 @@
-"""The data directory: where each file of a database lies, and the lock that gives it to one process.
+"""This module defines the layout of the data directory, and the lock that reserves it for one process.
 
-    catalog.json            what the database consists of (`catalog/store.py`)
-    shards/0000.duckdb      one DuckDB file a shard
+    catalog.json            the catalog (`catalog/store.py`)
+    shards/0000.duckdb      one DuckDB file per shard
     shards/reference.duckdb the reference tables
     logs/wal/               the write-ahead log (`log.py`)
     databases/NAME/         one more such directory for each CREATE DATABASE
-    tmp/                    what does not fit into memory (`scratch.py`)
-    audit.jsonl             who did what; slow_queries.jsonl: what took long (`json_lines.py`)
-    LOCK                    held by the process that has the database open; says which one
+    tmp/                    spill files (`scratch.py`)
+    audit.jsonl             the audit log (`json_lines.py`)
+    slow_queries.jsonl      the slow query log
+    LOCK                    locked by, and naming, the process that has the database open
 
-Promises: a directory that is not a duckraft database, or no longer all of one, is refused before anything in it is
-touched. The lock is the kernel's: it ends with the object or with its process, however that dies.
-Leaves to others: what is inside the files.
+A directory that is not a complete duckraft database is rejected before anything in it is modified. The kernel holds the
+lock, so it is released on `close` or when the process dies for any reason.
 """
 
 from __future__ import annotations
@@ -36,20 +36,20 @@ SHARDS_NAME = "shards"
 LOGS_NAME = "logs"
 SCRATCH_NAME = "tmp"
 JOURNAL_NAME = "journal"
-"""The log of the cluster, which the database of a node has in place of `logs`."""
+"""A cluster node has its Raft log in this directory, in place of `logs`."""
 
 _OURS = frozenset({CATALOG_NAME, f"{CATALOG_NAME}.new", LOCK_NAME, SHARDS_NAME, LOGS_NAME, SCRATCH_NAME})
 _OUR_LINES = frozenset({"audit", "slow_queries"})
-"""What the names of our files of lines begin with; a number may follow."""
+"""These are the stems of duckraft's JSON Lines files. A rotation number may follow."""
 _OWNER_ONLY = 0o700
-"""Others who work on the machine are not to read what the rights inside the database keep from them."""
+"""Other users of the machine must not bypass the database's privileges by reading its files."""
 _DISK_FULL = frozenset({errno.ENOSPC, errno.EDQUOT})
 
 
 class DataDirectory:
-    """The directory of one database, locked for this process until `close`. Also a context manager.
+    """This is a database's directory, locked for this process until `close`. It is also a context manager.
 
-    path: absolute, so that the program may change its working directory.
+    `path` is absolute, so that the program may change its working directory.
     """
 
     def __init__(self, path: Path, lock: int) -> None:
@@ -59,18 +59,18 @@ class DataDirectory:
 
     @classmethod
     def open(cls, path: str | Path, create: bool) -> DataDirectory:
-        """Lock the directory at `path`; with `create`, make it first where there is none.
+        """Lock the directory at `path`. With `create`, create it first if it is missing.
 
-        A new or empty directory gets its layout, but no catalog: making that is the caller's next step, and must come
-        before the first shard file. Raises DirectoryInUseError, CatalogFileError for a directory with shards but
-        without a catalog, and OperationalError for a path that cannot be, or is not, a data directory.
+        A new or empty directory gets its layout, but no catalog. The caller must create that before the first shard
+        file. Raises DirectoryInUseError, CatalogFileError for a directory with shards but no catalog, and
+        OperationalError for a path that is not a usable data directory.
         """
         path = Path(path).absolute()
         try:
             _check_is_ours(path, create)
             if create and not (path / CATALOG_NAME).exists():
                 path.mkdir(_OWNER_ONLY, exist_ok=True)
-                # Whoever has made it may not have waited for the disk: a user, or a process that was killed.
+                # A user or a killed process may have created the directory without an fsync.
                 with suppress(PermissionError):
                     sync_directory(path.parent)
             lock = lock_directory(path)
@@ -90,26 +90,26 @@ class DataDirectory:
 
     @property
     def has_catalog(self) -> bool:
-        """Whether a database was made here. False only right after a new directory was opened."""
+        """Return whether the catalog exists, which is false only right after opening a new directory."""
         return (self.path / CATALOG_NAME).exists()
 
     @property
     def reference_path(self) -> Path:
-        """The file of the reference tables."""
+        """Return the path of the file for reference tables."""
         return self.path / SHARDS_NAME / "reference.duckdb"
 
     @property
     def scratch_path(self) -> Path:
-        """The directory for what does not fit into memory while the database is open."""
+        """Return the directory for spill files."""
         return self.path / SCRATCH_NAME
 
     def shard_path(self, number: int) -> Path:
-        """The file of shard `number`; the numbers start at 0."""
+        """Return the path of a shard's file. Shards are numbered from 0."""
         return self.path / SHARDS_NAME / f"{number:04}.duckdb"
 
     @property
     def wal_path(self) -> Path:
-        """The directory of the WAL."""
+        """Return the directory of the WAL."""
         return self.path / LOGS_NAME / "wal"
 
     def sync_shard_files(self) -> None:
@@ -122,11 +122,11 @@ class DataDirectory:
             ) from None
 
     def log_path(self, number: int) -> Path:
-        """Where earlier versions kept a shard's own log; −1 is the reference shard."""
+        """Return the directory of a legacy per-shard log. The reference shard is −1."""
         return self.path / LOGS_NAME / (f"{number:04}" if number >= 0 else "reference")
 
     def shards_with_logs(self) -> set[int]:
-        """The numbers of the shards for which there is the directory of a log. Raises OperationalError."""
+        """Return the shards that have a legacy log directory. Raises OperationalError."""
         try:
             names = {entry.name for entry in (self.path / LOGS_NAME).iterdir()}
         except OSError as error:
@@ -135,7 +135,7 @@ class DataDirectory:
         return numbers | {-1} if "reference" in names else numbers
 
     def check_shard_files(self, files: Iterable[str]) -> None:
-        """Raise MissingShardFileError unless each of these files, relative to the directory, is there with content."""
+        """Raise MissingShardFileError if any of these files, relative to the directory, is missing or empty."""
         for file in files:
             path = self.path / file
             if not path.is_file():
@@ -150,7 +150,7 @@ class DataDirectory:
             )
 
     def close(self) -> None:
-        """Give the directory up. Closing twice is fine."""
+        """Release the lock. Closing twice is harmless."""
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None
@@ -165,7 +165,7 @@ class DataDirectory:
 
 
 def sync_directory(path: Path) -> None:
-    """Make the names in a directory durable: a file that was made or renamed in it is found after a power cut."""
+    """Fsync a directory, so that files created or renamed in it survive a power failure."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)
@@ -177,7 +177,7 @@ def sync_directory(path: Path) -> None:
 
 
 def sync_tree(path: Path) -> None:
-    """Make a directory durable with all that is in it. Raises OSError."""
+    """Fsync a directory and everything in it. Raises OSError."""
     for entry in (*path.rglob("*"), path):
         if entry.is_dir():
             sync_directory(entry)
@@ -190,9 +190,9 @@ def sync_tree(path: Path) -> None:
 
 
 def write_durably(path: Path, content: bytes, mode: int = 0o666) -> None:
-    """Write a whole file and wait until the disk has it, though not its name. Raises OSError.
+    """Write and fsync a whole file, but not its directory entry. Raises OSError.
 
-    mode: who may use it, if it is new.
+    `mode` gives the permissions of a new file.
     """
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
     try:
@@ -205,7 +205,7 @@ def write_durably(path: Path, content: bytes, mode: int = 0o666) -> None:
 
 
 def replace_file(path: Path, content: bytes) -> None:
-    """Give a file this content, durably: after a crash it has this one or the one before. Raises OperationalError."""
+    """Replace a file's content atomically and durably. Raises OperationalError."""
     new = path.with_name(f"{path.name}.new")
     try:
         write_durably(new, content)
@@ -231,7 +231,7 @@ def check_checkpoint_space(path: Path, needed_bytes: int) -> None:
 
 
 def file_error(error: OSError, what: str) -> OperationalError:
-    """Our error for one of the operating system's. what: what could not be done, with the file's path."""
+    """Convert an OSError. `what` describes the failed operation, including the file's path."""
     reason = error.strerror or str(error)
     if isinstance(error, PermissionError):
         sqlstate, hint = "42501", "Check the owner and the permissions of the directory and the files in it."
@@ -250,7 +250,7 @@ def file_error(error: OSError, what: str) -> OperationalError:
 
 
 def _check_is_ours(path: Path, create: bool) -> None:
-    """Refuse a path that holds something else, before anything is written there."""
+    """Reject a path that is not a duckraft database, before anything is written there."""
     if path.exists() and not path.is_dir():
         raise OperationalError(
             f'"{path}" is a file, not the directory of a duckraft database',
@@ -259,7 +259,7 @@ def _check_is_ours(path: Path, create: bool) -> None:
             f"{quote_string(str(path))} AS old; COPY FROM DATABASE old TO memory;",
         )
     names = {entry.name for entry in path.iterdir()} if path.exists() else set[str]()
-    if create and JOURNAL_NAME in names:  # Nodes make theirs otherwise.
+    if create and JOURNAL_NAME in names:  # Nodes never open their directory with `create`.
         raise OperationalError(
             f'"{path}" belongs to a cluster node, which stores its log elsewhere',
             sqlstate="58P01",
@@ -283,7 +283,7 @@ def _is_our_name(name: str) -> bool:
 
 
 def _check_is_whole(path: Path, create: bool) -> None:
-    """Refuse a directory that lost its catalog. The lock is held: nobody is just making one."""
+    """Reject a directory that has lost its catalog. The lock is held, so no process is creating one."""
     if (path / CATALOG_NAME).exists():
         return
     parts = [path / SHARDS_NAME, path / LOGS_NAME]
@@ -303,7 +303,7 @@ def _no_database(path: Path) -> OperationalError:
 
 
 def lock_directory(path: Path) -> int:
-    """The descriptor that holds the lock on a directory, until it is closed. Raises DirectoryInUseError, OSError."""
+    """Lock a directory, and return the descriptor that holds the lock. Raises DirectoryInUseError or OSError."""
     file = path / LOCK_NAME
     descriptor = os.open(file, os.O_RDWR | os.O_CREAT, 0o666)
     try:
@@ -314,7 +314,7 @@ def lock_directory(path: Path) -> int:
         try:
             os.pwrite(descriptor, text.encode(), 0)
         except OSError as error:
-            if error.errno not in _DISK_FULL:  # On a full disk the lock says nothing, and holds all the same.
+            if error.errno not in _DISK_FULL:  # On a full disk the lock works without naming its holder.
                 raise
     except BlockingIOError:
         os.close(descriptor)
@@ -326,7 +326,7 @@ def lock_directory(path: Path) -> int:
 
 
 def _in_use(path: Path, file: Path) -> DirectoryInUseError:
-    """The error for a directory whose lock is held, naming the holder as far as the lock file tells it."""
+    """Return the error for a locked directory, naming the holder if the lock file does."""
     lines = file.read_text(errors="replace").splitlines()
     holder = dict(line.split(" ", 1) for line in lines if " " in line)
     pid = holder.get("pid", "unknown")

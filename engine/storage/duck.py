@@ -1,12 +1,13 @@
-"""The one adapter to DuckDB's client: opening instances, running statements, turning its exceptions into ours.
+"""This module is the adapter to DuckDB's client. It opens instances, runs statements and translates exceptions.
 
-Promises: every exception of DuckDB leaves here as an `errors.Error` with an SQLSTATE, DuckDB's own message and, where
-DuckDB tells it, the position in the statement.
-Only the compiled core of the client is loaded with this module. The package `duckdb` around it takes five times as
-long, and gives connections their relations and their ways to and from Arrow: what needs these goes through this module.
-That relies on what DuckDB does not promise: that the core is `_duckdb`, has its types in `_sqltypes`, and does all else
-without the package (`tests/engine/test_first_use.py`); and on `_bind`, without which the package is loaded sooner.
-Leaves to others: which statement to run where (`executor`), files and their names (`directory.py`).
+Every DuckDB exception becomes an `errors.Error` with an SQLSTATE, DuckDB's message and, if known, the position.
+
+Only the client's compiled core is imported at first. The full package `duckdb` takes five times as long to load, and
+adds relations and Arrow conversion to connections, so code that needs these must go through this module. This relies on
+DuckDB internals: the core is `_duckdb`, has its types in `_sqltypes`, and otherwise works without the package
+(`tests/engine/test_first_use.py`). If `_bind` is unavailable, the package is merely loaded sooner.
+
+`executor` decides which statement runs where, and `directory.py` names the files.
 """
 
 from __future__ import annotations
@@ -41,37 +42,38 @@ if TYPE_CHECKING:
 _T = TypeVar("_T")
 
 Connection: TypeAlias = _duckdb.DuckDBPyConnection
-"""A connection of DuckDB's client; one thread at a time may use it."""
+"""Only one thread at a time may use a DuckDB connection."""
 
 Statement: TypeAlias = _duckdb.Statement
-"""A statement that DuckDB's parser has read: any connection can run it, any number of times."""
+"""A parsed statement can run on any connection, any number of times."""
 
 VERSION = _duckdb.__version__
-"""Of the DuckDB that is installed."""
+"""This is the version of the installed DuckDB."""
 TESTED = ((2, 0, 1), (2, 1))
-"""The first version of DuckDB that does all that is relied on, and the first one of which nobody knows.
+"""These are the first supported version of DuckDB and the first untested one.
 
-Files are to stay as they are between checkpoints, and every node that runs a statement of the log again has to make the
-same of it.
+Files must not change between checkpoints, and every node must get the same result from replaying a logged statement.
 """
 STORAGE_VERSION = "v2.0.0"
-"""What files are written for, so that every DuckDB that was tested reads what another one has written.
+"""Files use this storage version, so that all tested DuckDB versions can read each other's files.
 
 In earlier versions, a checkpoint that frees a row group renumbers all later rows.
 """
 
 ROW_GROUP_ROWS = 122_880
-"""A full row group of a table has so many rows."""
+"""A full row group has this many rows."""
 
 FIRST_NEW_ROW = 36028797018960000
-"""From here on DuckDB numbers the rows that the running transaction has added, until it commits: also those that were
-there, and of which it has changed a column with an index."""
+"""DuckDB's temporary rowids for uncommitted inserts start here.
+
+An existing row gets one too if the transaction updates an indexed column.
+"""
 
 
 if not TYPE_CHECKING:
 
     def __getattr__(name: str) -> type:
-        """`Relation`: a query that is bound on a connection. `Value`: a parameter with a DuckDB type of its own."""
+        """Import `Relation` (a bound query) and `Value` (a typed parameter) lazily."""
         if name not in ("Relation", "Value"):
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
         import duckdb
@@ -80,14 +82,14 @@ if not TYPE_CHECKING:
 
 
 def _whole(connection: Connection) -> Connection:
-    """The connection, with all that the package `duckdb` adds to it when it loads."""
+    """Return the connection after importing `duckdb`, which adds methods to it."""
     import duckdb  # noqa: F401
 
     return connection
 
 
 def check_version(version: str = VERSION) -> None:
-    """Raise OperationalError (0A000) for a DuckDB with which nothing was tested."""
+    """Raise OperationalError (0A000) for an untested version of DuckDB."""
     first, beyond = TESTED
     if first <= tuple(int(number) for number in re.findall(r"\d+", version)[:3]) < beyond:
         return
@@ -101,14 +103,14 @@ def check_version(version: str = VERSION) -> None:
 
 
 _AT_FIRST = (
-    # Rows travel between DuckDB's as Arrow: every type must come back as it was.
+    # Rows travel between DuckDB instances as Arrow, so every type must round-trip.
     "SET GLOBAL arrow_lossless_conversion = true",
-    # With 1.5 decimals are as wide as DuckDB has them, and strings travel as views.
+    # With version 1.5, decimals keep DuckDB's width and strings travel as views.
     "SET GLOBAL arrow_output_version = '1.5'",
     "SET GLOBAL produce_arrow_string_view = true",
-    # A checkpoint that DuckDB writes when it commits would have what the shard's log may not have on the disk yet.
+    # An automatic checkpoint at commit could persist changes that are not yet durable in the WAL.
     "SET GLOBAL checkpoint_threshold = '1TB'",
-    # So would one that it writes when the program ends without closing the database.
+    # So could a checkpoint when the program exits without closing the database.
     "PRAGMA disable_checkpoint_on_shutdown",
     "SET GLOBAL checkpoint_on_detach = 'ENABLED'",
     # DuckDB's vacuum renumbers rows, which the key maps refer to. `compaction` takes its place.
@@ -121,9 +123,9 @@ _AT_FIRST = (
 
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> Connection:
-    """A new DuckDB instance in memory: the gateway, to which shards are attached.
+    """Open an in-memory DuckDB instance, such as the gateway to which shards are attached.
 
-    threads: how many it may use; None for DuckDB's choice. memory_limit: such as `4GB`; None for DuckDB's choice.
+    `threads` and `memory_limit` (for example `4GB`) default to DuckDB's choice.
     """
     check_version()
     settings: dict[str, Any] = {"errors_as_json": True}
@@ -133,7 +135,7 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
         settings["memory_limit"] = memory_limit
     try:
         connection = _duckdb.connect(":memory:", config=settings)
-        # One text, so that a thread that does it waits once, not for each, until those that run Python let it go on.
+        # Use a single call, so that this thread waits for the GIL only once.
         connection.execute(";".join(_AT_FIRST))
     except _duckdb.Error as error:
         raise translate(error) from None
@@ -161,7 +163,7 @@ def cursor(instance: Connection) -> Connection:
 
 
 def is_valid(instance: Connection, query: str) -> bool:
-    """Whether DuckDB has invalidated neither an instance nor the databases that a query reads."""
+    """Return whether DuckDB has invalidated neither the instance nor the databases that `query` reads."""
     try:
         with instance.cursor() as connection:
             connection.execute(query)
@@ -186,9 +188,9 @@ def enable_vacuum(instance: Connection) -> None:
 
 
 def write_when_closed(instance: Connection) -> None:
-    """Have an instance bring what was committed into all files that are attached when it closes. Never raises.
+    """Make an instance checkpoint all attached files when it closes. This never raises.
 
-    Not before the logs of the shards are durable.
+    Call it only once the WAL is durable.
     """
     with suppress(errors.Error):
         execute(instance, "PRAGMA enable_checkpoint_on_shutdown")
@@ -197,7 +199,7 @@ def write_when_closed(instance: Connection) -> None:
 def execute(
     connection: Connection, sql: str, parameters: Parameters = None, parsed: Statement | None = None
 ) -> Connection:
-    """Run one statement on `connection`; its rows wait there. parsed: `sql`, parsed before. Raises errors.Error."""
+    """Run a statement, leaving its rows on `connection`. `parsed` saves parsing `sql`. Raises errors.Error."""
     try:
         return _execute(connection, sql, parameters, parsed)
     except errors.OperationalError as error:
@@ -212,7 +214,7 @@ _insisting: weakref.WeakKeyDictionary[Connection, Callable[[Callable[[], Connect
 
 
 def insist_on(connection: Connection, insist: Callable[[Callable[[], Connection]], Connection]) -> None:
-    """Have `insist` repeat the statements of an autocommit connection that run out of memory."""
+    """Register a callback that retries an autocommit connection's statements when they run out of memory."""
     _insisting[connection] = insist
 
 
@@ -229,24 +231,24 @@ def _execute(
 
 
 def typed_value(value: Any, kind: str) -> Value:
-    """A parameter with a type. kind: as DuckDB writes it, such as `UTINYINT`."""
+    """Return a parameter with the explicit DuckDB type `kind`, such as `UTINYINT`."""
     import duckdb
 
     return duckdb.Value(value, _duckdb.sqltype(kind))
 
 
 def register(connection: Connection, name: str, source: object) -> None:
-    """Have a name mean a frame, or rows of Arrow, on one connection. Raises errors.Error."""
+    """Register a data frame or Arrow source under a name on one connection. Raises errors.Error."""
     guarded(lambda: _whole(connection).register(name, source))
 
 
 def from_arrow(connection: Connection, table: pa.Table) -> Relation:
-    """The rows of a table of Arrow as a query. Raises errors.Error."""
+    """Return a relation over an Arrow table. Raises errors.Error."""
     return guarded(lambda: _whole(connection).from_arrow(table))
 
 
 def parse(connection: Connection, sql: str) -> Statement | None:
-    """What DuckDB's parser reads in `sql`; None if it makes more than one statement of it. Raises errors.Error."""
+    """Parse `sql` with DuckDB, or return None unless it yields exactly one statement. Raises errors.Error."""
     try:
         statements = connection.extract_statements(sql)
     except _duckdb.Error as error:
@@ -255,7 +257,7 @@ def parse(connection: Connection, sql: str) -> Statement | None:
 
 
 def begin(connection: Connection) -> None:
-    """Begin a transaction. A BEGIN that was canceled could fail and still leave one open. Raises errors.Error."""
+    """Begin a transaction uninterruptibly, as a canceled BEGIN could leave one open. Raises errors.Error."""
     with interruption.undisturbed():
         execute(connection, "BEGIN")
 
@@ -264,13 +266,14 @@ _CLEAN_UP_RETRIES, _CLEAN_UP_PAUSE_S = 20, 0.01
 
 
 def clean_up(connection: Connection, sql: str) -> None:
-    """Run a statement that takes away what another one left, even if that was cancelled. Raises errors.Error."""
+    """Run a cleanup statement, even if the current statement was canceled. Raises errors.Error."""
     with interruption.undisturbed():
         for _ in range(_CLEAN_UP_RETRIES):
             try:
                 execute(connection, sql)
             except errors.OperationalError as error:
-                if error.sqlstate != OUT_OF_MEMORY or sql == "COMMIT":  # That has ended its transaction.
+                # A failed COMMIT ends its transaction.
+                if error.sqlstate != OUT_OF_MEMORY or sql == "COMMIT":
                     raise
                 # The statement needs a few kB, and the query that has filled the pool is about to fail.
                 time.sleep(_CLEAN_UP_PAUSE_S)
@@ -280,10 +283,9 @@ def clean_up(connection: Connection, sql: str) -> None:
 
 
 def drop_table(connection: Connection, name: str) -> None:
-    """Take away a table that another statement made for itself. Raises errors.Error.
+    """Drop a statement's scratch table, given its SQL name. Raises errors.Error.
 
-    name: as SQL writes it. Where an error has aborted DuckDB's transaction, its ROLLBACK takes the table along: that
-    error is the one to tell.
+    An aborted transaction is ignored, because its ROLLBACK drops the table and its original error should be reported.
     """
     try:
         clean_up(connection, f"DROP TABLE IF EXISTS {name}")
@@ -301,7 +303,7 @@ def rows(connection: Connection, sql: str, parameters: Parameters = None) -> lis
 
 
 class _Unordered:
-    """The blocks of `unordered` that run on an instance. was: the setting before the first of them."""
+    """This counts an instance's active `unordered` blocks. `was` is the setting from before the first."""
 
     def __init__(self) -> None:
         self.lock = threading.Lock()
@@ -314,14 +316,13 @@ _unordered: weakref.WeakKeyDictionary[Connection, _Unordered] = weakref.WeakKeyD
 
 @contextmanager
 def unordered(instance: Connection) -> Iterator[None]:
-    """While the block runs, rows inserted from a stream need not keep its order; then the setting is as it was.
+    """Disable `preserve_insertion_order` for the duration of the block.
 
-    instance: the connection that stands for it in all threads. Measured on lineitem: with the order kept, loading four
-    shards takes 2.4 s of CPU time more, of 8.7 s. The setting is the instance's, so other statements without an ORDER
-    BY may meanwhile see rows in another order too.
+    All threads must pass the same `instance` object. Preserving the order costs 2.4 s of 8.7 s CPU time when loading
+    lineitem into four shards. The setting is global, so it may also reorder concurrent statements without an ORDER BY.
     """
     running = _unordered.setdefault(instance, _Unordered())
-    # A cursor of its own: the connection may be in the middle of a result.
+    # Use a separate cursor, because the connection may have an open result.
     beside = instance.cursor()
     try:
         with running.lock:
@@ -350,17 +351,17 @@ def arrow_stream(
     plain_texts: bool = False,
     is_plain: bool = False,
 ) -> Generator[pa.RecordBatch, None, None]:
-    """The rows of a query as an Arrow stream of batches of about `batch_rows`. Raises errors.Error.
+    """Yield a query's result as Arrow batches of about `batch_rows` rows. Raises errors.Error.
 
-    plain_texts: whether texts come with offsets, not as views. DuckDB makes and reads those in half the time.
-    is_plain: the result is known to have neither states nor intervals, which saves binding the query twice.
+    `plain_texts` selects offset strings, which DuckDB writes and reads twice as fast as views. `is_plain` asserts that
+    the result has no aggregate states or intervals, which saves binding the query twice.
     """
     import pyarrow as pa
 
     interruption.check()
     _export(connection, _PLAIN_TEXTS if plain_texts else _EXACT)
     try:
-        # The reader has no name: an error would keep it open by this frame.
+        # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
             _whole(connection)._submit(sql, None, "stream", batch_rows).arrow_reader()
             if is_plain and parameters is None
@@ -375,31 +376,31 @@ def arrow_stream(
 
 
 TELL_PROGRESS = "SET enable_progress_bar = true; SET enable_progress_bar_print = false"
-"""Has a connection know how far its statements are. DuckDB draws nothing itself."""
+"""These statements enable progress tracking on a connection, without printing a progress bar."""
 
 
 def percent_done(connection: Connection) -> float | None:
-    """How much of what `connection` runs is done, as DuckDB guesses; None if it cannot. Any thread may ask."""
+    """Return DuckDB's estimate of a running statement's progress, or None. This is thread-safe."""
     try:
         percent = connection.query_progress()
-    except _duckdb.Error:  # It was closed meanwhile.
+    except _duckdb.Error:  # The connection was closed concurrently.
         return None
     return percent if percent >= 0 else None
 
 
 def interrupt(connection: Connection) -> None:
-    """Stop what the connection is doing; one that is closed does nothing. May be called from any thread."""
+    """Interrupt a connection from any thread. A closed connection is ignored."""
     with suppress(_duckdb.ConnectionException):
         connection.interrupt()
 
 
 def abandon(connection: Connection) -> None:
-    """Give up the rows of the last statement that were not fetched. DuckDB registers nothing beside them."""
+    """Discard the unfetched rows of the last statement. DuckDB cannot register a source while they are pending."""
     guarded(connection.abort)
 
 
 def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa.Schema:
-    """The schema that `arrow_stream` of this query would have. Raises errors.Error."""
+    """Return the schema that `arrow_stream` would have for a query. Raises errors.Error."""
     sql = f"SELECT * FROM ({sql}) LIMIT 0"
     _export(connection, _EXACT)
     try:
@@ -411,7 +412,7 @@ def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa
 def relation(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None = None
 ) -> Relation:
-    """A query that is bound but not run: `open_export` runs it. parsed: as in `execute`. Raises errors.Error."""
+    """Bind a query for `open_export` to run. `parsed` is as in `execute`. Raises errors.Error."""
     statement, bind = parsed or sql, _whole(connection).sql
     try:
         made = bind(statement) if parameters is None else bind(statement, params=parameters)
@@ -422,9 +423,9 @@ def relation(
 
 
 def columns_without_relation(connection: Connection, sql: str) -> tuple[Column, ...] | None:
-    """The columns of a query without parameters, for who may not need its `relation`. Raises errors.Error.
+    """Return the columns of a query without parameters, avoiding the import of `duckdb`. Raises errors.Error.
 
-    None if only that can tell them, or if it is as cheap: once the package `duckdb` is loaded.
+    Return None if only a `relation` can provide them, or if the package is already loaded.
     """
     statement = None if "duckdb" in sys.modules else parse(connection, sql)
     if statement is None or statement.type != _duckdb.StatementType.SELECT:
@@ -433,15 +434,15 @@ def columns_without_relation(connection: Connection, sql: str) -> tuple[Column, 
         names, types, _, _, is_deferred, _ = guarded(
             lambda: connection._bind(statement, with_writes=True), sql
         )
-    except (AttributeError, TypeError, ValueError):  # This DuckDB has the private method otherwise.
+    except (AttributeError, TypeError, ValueError):  # This DuckDB version has changed the private method.
         return None
     return None if is_deferred else tuple(map(Column, names, map(str, types)))
 
 
 def cast_columns(relation: Relation, types: Sequence[str], sql: str) -> Relation:
-    """A relation with its columns as these types; `""` leaves one as it is. sql: as in `open_export`.
+    """Cast a relation's columns to `types`, where an empty string skips a column.
 
-    Raises errors.Error.
+    `sql` is as in `open_export`. Raises errors.Error.
     """
     if not any(types):
         return relation
@@ -452,11 +453,10 @@ def cast_columns(relation: Relation, types: Sequence[str], sql: str) -> Relation
 def open_export(
     connection: Connection, relation: Relation, batch_rows: int, sql: str = "", *, is_exact: bool = False
 ) -> pa.RecordBatchReader:
-    """Run a relation of `connection`, which has no open result, for its rows as DuckDB's client exports them.
+    """Run a relation and stream its rows as Arrow, in the format of DuckDB's client.
 
-    They come as they are asked for. Until the reader is closed the connection does nothing else. sql: the statement,
-    for the positions of errors. is_exact: as `arrow_stream` has them. Raises errors.Error; so does reading, by way of
-    `guarded`.
+    The connection must have no open result, and is busy until the reader is closed. `sql` locates errors. `is_exact`
+    selects the format of `arrow_stream`. Raises errors.Error, as does reading through `guarded`.
     """
     interruption.check()
     _export(connection, _EXACT if is_exact else _AS_CLIENT)
@@ -468,24 +468,21 @@ def open_export(
 def open_plain_export(
     connection: Connection, sql: str, batch_rows: int
 ) -> tuple[tuple[Column, ...], pa.RecordBatchReader]:
-    """As `open_export` with `is_exact`, for a query without states or intervals; and its columns."""
+    """Return the columns and the exact Arrow stream of a query without aggregate states or intervals."""
     interruption.check()
     _export(connection, _EXACT)
-    # The public way to a stream is a relation, which is bound when it is made and again when it runs.
+    # The public API streams only relations, which are bound once when created and again when run.
     result = guarded(lambda: _whole(connection)._submit(sql, None, "stream", batch_rows), sql)
     columns = tuple(Column(str(name), str(kind)) for name, kind, *_ in result.description)
     return columns, guarded(result.arrow_reader, sql)
 
 
 _EXTENSIONS = frozenset({"hugeint", "uhugeint", "boolean", "uuid", "bit", "time with time zone"})
-"""Types that exact Arrow has as extensions. DuckDB 2.0.1 crashes where the state of an aggregate is of one of them."""
+"""Exact Arrow uses extensions for these types. DuckDB 2.0.1 crashes on an aggregate state of such a type."""
 
 
 def _for_exact_arrow(relation: Relation) -> Relation:
-    """The relation with the plain values in place of such states.
-
-    It fails for an interval that Arrow would change.
-    """
+    """Cast aggregate states of `_EXTENSIONS` types to plain values, and reject intervals that overflow Arrow."""
     kinds = relation.types
     if not any(_has_such_state(kind) or long_intervals.has_intervals(kind) for kind in kinds):
         return relation
@@ -511,9 +508,9 @@ _COPIES = "Arrow output on a DB-API result"
 
 
 def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
-    """As `open_export`, for the rows that `execute` has left waiting where `is_exporting`.
+    """Export the pending result of `execute` as `open_export` does. `is_exporting` must be true.
 
-    DuckDB brings them all into memory first, whatever its limit.
+    DuckDB first materializes all rows, regardless of its memory limit.
     """
     if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
         # One copy of the rows costs less than a second run of their query.
@@ -522,12 +519,12 @@ def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa
 
 
 def prepare_export(connection: Connection) -> None:
-    """Have `is_exporting` hold for the next statement. Raises errors.Error."""
+    """Make `is_exporting` true for the next statement. Raises errors.Error."""
     _export(connection, _AS_CLIENT)
 
 
 def is_exporting(connection: Connection) -> bool:
-    """Whether the rows that wait on a connection would leave it as the Arrow that DuckDB's client exports."""
+    """Return whether a connection's pending rows would be exported in the Arrow format of DuckDB's client."""
     return _exporting.get(connection) == _AS_CLIENT
 
 
@@ -536,20 +533,20 @@ _EXPORTED = {
     "arrow_output_version": "'1.0'",
     "produce_arrow_string_view": "false",
 }
-"""What DuckDB's client has where nothing is set: types that all readers of Arrow know. `open_instance` sets others."""
+"""These client defaults give types that every Arrow reader knows. `open_instance` overrides them."""
 
 _EXACT: frozenset[str] = frozenset()
 _PLAIN_TEXTS = frozenset({"produce_arrow_string_view"})
 _AS_CLIENT = frozenset(_EXPORTED)
 
 _exporting: weakref.WeakKeyDictionary[Connection, frozenset[str] | None] = weakref.WeakKeyDictionary()
-"""Which of `_EXPORTED` hold on a connection: at first none. None: nobody knows, after a cancel."""
+"""This records which of `_EXPORTED` are set on each connection. None means unknown, after a cancellation."""
 
 
 def _export(connection: Connection, wanted: frozenset[str]) -> None:
-    """Have these of `_EXPORTED` hold on a connection, and no others.
+    """Set exactly the `wanted` settings of `_EXPORTED` on a connection.
 
-    It stays so; a change takes some 0.1 ms for each. Raises errors.Error.
+    They persist, and each change takes about 0.1 ms. Raises errors.Error.
     """
     found = _exporting.get(connection, _EXACT)
     if found == wanted:
@@ -562,7 +559,7 @@ def _export(connection: Connection, wanted: frozenset[str]) -> None:
 
 
 def guarded(call: Callable[[], _T], sql: str = "") -> _T:
-    """What `call` returns; an exception of DuckDB inside it becomes an errors.Error. sql: the statement, if known."""
+    """Return `call()`, translating DuckDB's exceptions to errors.Error. `sql` is the statement, if known."""
     try:
         return call()
     except _duckdb.Error as error:

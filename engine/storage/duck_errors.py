@@ -1,4 +1,4 @@
-"""The translation of DuckDB's exceptions into errors with an SQLSTATE, DuckDB's own message and the position.
+"""This module translates DuckDB's exceptions into errors with an SQLSTATE, DuckDB's message and the position.
 
 Every translated error is reported to `error_monitor.py`.
 """
@@ -94,7 +94,7 @@ _LEADING_KIND = regex(r"^([A-Z][A-Za-z ]+) Error: ")
 
 
 def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
-    """Our error for one of DuckDB's: same message, with SQLSTATE, position in `sql` (if given) and retryable."""
+    """Translate a DuckDB exception, adding its SQLSTATE, its position in `sql` and whether it is retryable."""
     return translated(type(error), str(error), sql)
 
 
@@ -136,34 +136,34 @@ def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.
         kind, sqlstate = (
             errors.OperationalError,
             "58030",
-        )  # It is not this call's fault, and passes with a restart.
+        )  # This call is not at fault, and a restart fixes it.
     hint = _HINTS.get(sqlstate)
     return kind(message, sqlstate=sqlstate, hint=hint, position=position, retryable=sqlstate == "40001")
 
 
 def is_invalidated(exception: _duckdb.Error) -> bool:
-    """Whether an exception says that DuckDB refuses all further use of a database or of its instance."""
+    """Return whether an exception says that DuckDB has invalidated a database or its instance."""
     return _INVALIDATED in str(exception)
 
 
 def is_aftermath(error: errors.Error) -> bool:
-    """Whether an error only says that an earlier one has invalidated a database or its instance."""
+    """Return whether an error only reports that an earlier one invalidated a database or its instance."""
     return _AFTERMATH in error.message
 
 
 def mentions_memory(error: errors.Error) -> bool:
-    """Whether an error is a lack of memory, or reports one as its origin."""
+    """Return whether an error is, or was caused by, an out-of-memory error."""
     return error.sqlstate == OUT_OF_MEMORY or _LACKS_MEMORY.search(error.message) is not None
 
 
 def class_named_in(text: str) -> type[_duckdb.Error]:
-    """The class of the exception whose kind DuckDB's text names, such as `Out of Range Error: …`."""
+    """Return the exception class that a message such as `Out of Range Error: …` names."""
     name = text.partition(" Error: ")[0].replace(" ", "").lower() + "exception"
     return next((known for known, _, _ in _BY_CLASS if known.__name__.lower() == name), _duckdb.Error)
 
 
 def _message_and_offset(text: str) -> tuple[str, int | None]:
-    """The message for a person, and the offset in UTF-8 bytes, out of what DuckDB gave (see `errors_as_json`)."""
+    """Extract the message and the UTF-8 byte offset from DuckDB's error text (see `errors_as_json`)."""
     text = _LEADING_KIND.sub("", text, count=1)
     if not text.startswith("{"):
         return text.strip(), None

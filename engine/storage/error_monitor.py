@@ -1,4 +1,4 @@
-"""The errors that DuckDB has raised in this process, for the code that must react whichever caller got them.
+"""This module tracks all DuckDB errors in the process, for code that must react whichever caller got them.
 
 An error can abort a transaction or invalidate an instance even if its caller handles or ignores it. `duck.py` reports
 every error here. It does not know the instance, so each listener has to check its own.
@@ -19,16 +19,16 @@ OUT_OF_MEMORY = "53200"
 
 
 class Listener(Protocol):
-    """The owner of an instance."""
+    """A listener is the owner of a DuckDB instance."""
 
     def check_instance(self, error: Error) -> None:
         """React to an error that may have invalidated the instance. This must not raise or wait."""
 
 
 class ErrorMonitor:
-    """The monitor is safe for threads.
+    """The monitor records DuckDB's errors, and is thread-safe.
 
-    serial: changes with every error. out_of_memory_at_s: the `time.monotonic` of the latest lack of memory.
+    `serial` changes with every error. `out_of_memory_at_s` is the `time.monotonic` of the latest out-of-memory error.
     """
 
     def __init__(self) -> None:
@@ -42,7 +42,7 @@ class ErrorMonitor:
         self._listeners.add(weakref.ref(listener, self._listeners.discard))
 
     def forget_listeners(self) -> None:
-        """Notify none of the present listeners again."""
+        """Remove all listeners."""
         self._listeners.clear()
 
     def note(self, error: Error, *, may_be_fatal: bool) -> None:

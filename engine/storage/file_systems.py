@@ -1,6 +1,6 @@
-"""Which file systems a database should not lie on.
+"""This module detects network file systems, which are unsafe for a database.
 
-Over a network, locks may not hold, a sync may come back before the data is safe, and a server that is away stops all.
+Their locks may not work, an fsync may return before the data is durable, and an unreachable server blocks everything.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ log = logger("duckraft.storage")
 
 
 def warn_of_network(path: Path) -> None:
-    """Say so in the log if a directory is on another machine."""
+    """Log a warning if a directory is on a network file system."""
     kind = _kind_of(path)
     if kind in _OF_NETWORKS:
         log.warning(
@@ -42,7 +42,7 @@ def warn_of_network(path: Path) -> None:
 
 
 def _kind_of(path: Path) -> str:
-    """The kind of the file system that a directory is on; empty if the system does not say."""
+    """Return the type of a directory's file system, or an empty string if it is unknown."""
     try:
         device = path.stat().st_dev
         place = f"{os.major(device)}:{os.minor(device)}"

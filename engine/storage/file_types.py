@@ -1,9 +1,8 @@
-"""Types that a format of files changes, and what is written in their place so that COPY … FROM reads the same value.
+"""This module substitutes types that a file format would alter, so that COPY … FROM reads back the same values.
 
-Parquet has no integer of 128 bits or more, for which DuckDB writes a DOUBLE, no offset of a time, and intervals only in
-whole milliseconds that are not negative. As texts they are what they were: COPY … FROM casts them back, in any DuckDB.
-Some types of others have no such text; `loses` tells which.
-Leaves to others: which columns there are, and the file.
+Parquet has no integers of 128 bits or more, for which DuckDB writes a DOUBLE. It has no time offsets, and only
+non-negative intervals in whole milliseconds. These values are written as text, which COPY … FROM casts back in any
+DuckDB. `loses` reports the types that cannot be preserved.
 """
 
 from __future__ import annotations
@@ -19,18 +18,18 @@ _LOST = {
     "JSON": "VARIANT|BIGNUM|BIT|JSON",
 }
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
-"""Names and texts inside of a type, which come first so that nothing in them is taken for a type."""
+"""This matches quoted names and strings in a type. It is tried first, so their content is not taken for a type."""
 _END = r"(?=[\[(,)]|$)"
-"""What is behind a type. Behind a name without quotes is a blank."""
+"""This matches what follows a type. An unquoted field name is followed by a blank instead."""
 
 
 def written(column: Column, file_format: str) -> str:
-    """An item of a select list: the column as it is written. file_format: in capitals, as `FORMAT` names it."""
+    """Return the select list item that exports a column. `file_format` is the uppercase `FORMAT` name."""
     name, kind = quote_identifier(column.name), column.type
     as_text = _AS_TEXT.get(file_format)
     if as_text is None:
         return name
-    if kind == "VARIANT":  # Its format has most of what can be in one.
+    if kind == "VARIANT":  # Parquet's own variant format supports most values.
         own = f"system.main.variant_to_parquet_variant({name})"
         return f"CASE WHEN TRY({own}) IS NULL THEN CAST(CAST({name} AS VARCHAR) AS VARIANT) ELSE {name} END AS {name}"
     if _has_array_in_struct(kind) and "UNION(" not in _bare(kind):
@@ -40,31 +39,31 @@ def written(column: Column, file_format: str) -> str:
 
 
 def loses(kind: str, file_format: str) -> bool:
-    """Whether COPY … FROM can read another value of a DuckDB type than `written` had, or none."""
+    """Return whether a value of this type may not survive `written` and COPY … FROM."""
     lost = _LOST.get(file_format)
     if lost is None:
         return False
-    # The text of something with JSON in it is read as JSON itself, which spells it in its own way.
+    # JSON nested in another type is parsed on reading, which reformats it.
     return (file_format == "CSV" and kind != "JSON" and has_type(kind, "JSON")) or has_type(kind, lost)
 
 
 def has_type(kind: str, name: str) -> bool:
-    """Whether a type is or has in it one of this name. name: an expression."""
+    """Return whether a type is or contains one that matches the regular expression `name`."""
     return re.search(rf"\b(?:{name}){_END}", _bare(kind)) is not None
 
 
 def with_texts(kind: str, name: str) -> str:
-    """A type with VARCHAR for the types of this name in it. name: an expression, of types without parts."""
+    """Replace the scalar types that match the regular expression `name` by VARCHAR, at any depth."""
     return re.sub(rf"{_QUOTED}|\b(?:{name}){_END}", lambda found: found[1] or "VARCHAR", kind)
 
 
 def _bare(kind: str) -> str:
-    """A type without what stands in quotes."""
+    """Return a type with its quoted parts emptied."""
     return re.sub(_QUOTED, '""', kind)
 
 
 def _has_array_in_struct(kind: str) -> bool:
-    """Whether a type has both: DuckDB reads no array of a fixed length out of a struct of Parquet's."""
+    """Return whether a type has both a struct and a fixed-size array, which DuckDB cannot read from Parquet."""
     bare = _bare(kind)
     return (
         re.search(r"\[\d+\]", bare) is not None and re.search(r"\b(?:STRUCT|TUPLE|UNION)\(", bare) is not None

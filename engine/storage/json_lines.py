@@ -1,10 +1,9 @@
-"""A log for people and programs: a file of JSON Lines that is put aside when it is long.
+"""This module writes a rotating log file in JSON Lines format.
 
     {"at": "2026-01-31T12:00:00.123+00:00", "event": "statement", …}
 
-Promises: a line is whole or not there, also after a crash or on a full disk. `name.jsonl` is put aside as
-`name.1.jsonl`, and so on; the oldest goes.
-Leaves to others: locking, and what to do when the disk takes no more.
+An entry is either complete or absent, even after a crash or on a full disk. `name.jsonl` rotates to `name.1.jsonl` and
+so on, and the oldest file is deleted. The caller handles locking and write errors.
 """
 
 from __future__ import annotations
@@ -20,19 +19,20 @@ from .directory import sync_directory
 
 
 class JsonLines:
-    """path: of the file. max_bytes: when it is put aside. files: how many are kept aside. One thread at a time."""
+    """This log rotates at `max_bytes` and retains `files` old files. It is not thread-safe."""
 
     def __init__(self, path: Path, max_bytes: int, files: int) -> None:
         self._path = path
         self._max_bytes = max_bytes
         self._files = files
         self._is_torn = False
-        """Whether a crash has left the last line of the file without its end."""
+        """This is set if a crash left the file's last line unterminated."""
 
     def append(self, entry: Mapping[str, Any], *, durable: bool) -> None:
-        """Add a line. durable: it is on the disk when this returns. Raises OSError if it was not added."""
+        """Append an entry, and fsync it if `durable` is set. Raises OSError if it was not added."""
         text = json.dumps(entry, ensure_ascii=False)
-        if not text.isprintable():  # JSON leaves characters that end lines or steer terminals.
+        # JSON does not escape all line separators and terminal control characters.
+        if not text.isprintable():
             text = json.dumps(entry)
         line = text.encode() + b"\n"
         descriptor = os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
@@ -58,7 +58,7 @@ class JsonLines:
             self._path.replace(self._aside(1))
 
     def last(self, count: int) -> list[dict[str, Any]]:
-        """What earlier runs have written last, the oldest first; lines that a crash has torn are left out."""
+        """Return the last `count` entries, oldest first, skipping lines that a crash has torn."""
         entries: list[dict[str, Any]] = []
         for file in (self._aside(1), self._path):
             try:

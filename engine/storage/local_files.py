@@ -1,6 +1,6 @@
-"""Files of this machine, written by a small DuckDB of its own: for rows of a database that cannot do it.
+"""This module writes local files with a small private DuckDB instance, when the database cannot write them.
 
-That is one on a server, or one whose rows have left it as Arrow. DuckDB has more types in Parquet than Arrow has.
+That applies to a remote database, and to rows already exported as Arrow. DuckDB supports more Parquet types than Arrow.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ def _instance() -> duck.Connection:
 
 
 def write_file(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str, options: str) -> int:
-    """Write all rows into the file at `path`, in bounded memory. Returns how many.
+    """Write all rows to `path` in bounded memory, and return their count.
 
-    options: of COPY … TO, as DuckDB has them. Raises errors.Error, and what `batches` raises.
+    `options` are those of DuckDB's COPY … TO. Raises errors.Error, and whatever `batches` raises.
     """
     with _instance() as connection, arriving(connection, "rows", schema, batches):
         found = duck.rows(connection, f"COPY (FROM rows) TO {quote_string(path)} {options}")

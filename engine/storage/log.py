@@ -1,11 +1,11 @@
-"""An append-only log in segment files, which stores the WAL of an embedded database.
+"""This module implements the append-only, segmented log that stores the WAL of an embedded database.
 
-Promises: when `sync` returns, the entries are on disk, and every later `open` finds them or raises. Entries are
-numbered without gaps. An append that fails leaves the log as it was. When making durable fails, nobody knows what is on
-disk, so the log fails for good: it takes nothing more until it is opened again, which finds out.
-Many threads may use a log; those that wait for the disk share an fsync. One process at a time: that is what the lock on
-the data directory is for.
-Leaves to others: what the bodies mean, when to truncate, replay.
+When `sync` returns, the entries are on disk, and every later `open` finds them or raises. Entries are numbered without
+gaps. A failed append leaves the log unchanged. After a failed fsync the disk's state is unknown, so the log rejects all
+writes until it is reopened.
+
+The log is thread-safe, and concurrent waiters share an fsync. The data directory's lock excludes other processes. The
+caller interprets and replays the entries, and decides when to truncate.
 """
 
 from __future__ import annotations
@@ -50,10 +50,10 @@ Sync = Callable[[int], None]
 
 
 class SegmentedLog:
-    """An open log. Also a context manager.
+    """This is an open log, which is also a context manager.
 
-    first_sequence, last_sequence: of the entries that are there; last is first − 1 if there are none.
-    repaired_bytes: how many bytes of a torn tail were cut off when it was opened.
+    If it is empty, `last_sequence` is `first_sequence` − 1. `repaired_bytes` is the size of the torn tail that `open`
+    removed.
     """
 
     def __init__(
@@ -75,7 +75,7 @@ class SegmentedLog:
         self._sync = sync
         self._segment_bytes = segment_bytes
         self._lock = threading.Lock()
-        """Guards everything below."""
+        """This lock protects the attributes below."""
         self._turns = Turns(self._lock)
         self._descriptor = os.open(segments[-1].path, os.O_RDWR)
         self._allocated = segments[-1].end
@@ -84,7 +84,7 @@ class SegmentedLog:
         self._closed = False
         self._clock: LogClock | None = None
         self.kept_from = 0
-        """While entries are dated: the first one that is not truncated, whoever asks for that."""
+        """While entries are timestamped, `truncate` retains everything from this sequence on."""
 
     @classmethod
     def open(
@@ -98,12 +98,13 @@ class SegmentedLog:
         sync: Sync = os.fdatasync,
         segment_bytes: int = SEGMENT_BYTES,
     ) -> SegmentedLog:
-        """Open the log in `directory`; with `create`, make it first if it is missing.
+        """Open the log in `directory`. With `create`, create it first if it is missing.
 
-        All entries are read and checked, a torn tail is cut off, and what is left is durable.
-        database_id, shard: whose log it is, as in `Identity`. first_sequence: of the first entry of a new log.
-        sync: makes the data of a descriptor durable or raises OSError. segment_bytes: a new file begins about there.
-        Raises LogDamagedError for a log that is not as it was written, and OperationalError.
+        All entries are verified, a torn tail is removed, and the rest is made durable. `database_id` and `shard` are as
+        in `Identity`. A new log starts at `first_sequence`. `sync` must make a descriptor's data durable or raise
+        OSError. A new segment starts at about `segment_bytes`.
+
+        Raises LogDamagedError for a corrupt log, and OperationalError.
         """
         identity = Identity(database_id, shard)
         try:
@@ -117,7 +118,7 @@ class SegmentedLog:
                 segments = recovered.segments if recovered else []
                 repaired_bytes = recovered.repaired_bytes if recovered else 0
                 if not segments:
-                    sync_directory(directory.parent)  # A crash may have left the directory, and not its name.
+                    sync_directory(directory.parent)  # After a crash, the directory entry may not be durable.
                     segments = [create_segment(directory, identity, first_sequence, sync)]
                 mark.note(Mark(segments[0].first_sequence, segments[-1].last_sequence))
                 return cls(directory, identity, segments, mark, sync, segment_bytes, repaired_bytes)
@@ -129,25 +130,25 @@ class SegmentedLog:
 
     @property
     def first_sequence(self) -> int:
-        """The sequence of the first entry that is still there."""
+        """Return the sequence of the oldest remaining entry."""
         with self._lock:
             return self._segments[0].first_sequence
 
     @property
     def last_sequence(self) -> int:
-        """The sequence of the last entry, durable or not."""
+        """Return the sequence of the last entry, durable or not."""
         with self._lock:
             return self._segments[-1].last_sequence
 
     @property
     def durable_sequence(self) -> int:
-        """Entries up to this one are durable."""
+        """Return the sequence up to which entries are durable."""
         with self._lock:
             return self._durable
 
     @property
     def size_bytes(self) -> int:
-        """What the entries and the headers of the segments take, without what is allocated in advance."""
+        """Return the size of all entries and segment headers, excluding preallocated space."""
         with self._lock:
             return sum(segment.end for segment in self._segments)
 
@@ -156,12 +157,13 @@ class SegmentedLog:
         return sequence <= self._durable
 
     def append(self, kind: EntryKind, transaction: str, body: bytes | Sequence[Buffer], term: int = 0) -> int:
-        """Hand an entry to the operating system; it is not durable before `sync`. Returns its sequence.
+        """Write an entry and return its sequence. It is not durable until `sync`.
 
-        transaction: up to 64 ASCII characters. body: bytes, or parts that are written one behind the other without
-        being copied; together at most 4 GiB − 1.
-        Raises OperationalError if it cannot be written, 53100 if the disk is full: the log is then as before, and
-        usable. Raises LogFailedError.
+        `transaction` has up to 64 ASCII characters. `body` is bytes, or buffers that are written in order without
+        copying, of at most 4 GiB − 1 in total.
+
+        Raises OperationalError if the write fails (53100 for a full disk), which leaves the log unchanged and usable.
+        Raises LogFailedError if the log has failed.
         """
         name = transaction.encode("ascii")
         invariant(len(name) <= TRANSACTION_BYTES_MAX, "the name of a transaction fits into an entry")
@@ -188,9 +190,9 @@ class SegmentedLog:
             return sequence
 
     def sync(self, up_to: int) -> None:
-        """Return when all entries up to this one are durable. Threads that wait at the same time share an fsync.
+        """Wait until all entries up to `up_to` are durable. Concurrent waiters share an fsync.
 
-        Raises LogFailedError, now and ever after, once it could not be done; the outcome is then not known.
+        Once an fsync has failed, this and all later calls raise LogFailedError, and the outcome is unknown.
         """
         if self.is_durable(up_to):
             return
@@ -203,10 +205,10 @@ class SegmentedLog:
                     self._sync_all(last)
 
     def entries(self, after: int = 0) -> Iterator[Entry]:
-        """The entries after this one that are there now, in order. One body at a time is in memory.
+        """Iterate over the current entries that follow `after`, with one body in memory at a time.
 
-        Do not truncate what is still to be read. Raises LogDamagedError if the log was truncated beyond `after`, or
-        ends before it; while it is read, LogDamagedError or OperationalError.
+        Do not truncate unread entries. Raises LogDamagedError if the log was truncated beyond `after`, or ends before
+        it. The iteration can raise LogDamagedError or OperationalError.
         """
         with self._lock:
             segments = list(self._segments)
@@ -223,7 +225,7 @@ class SegmentedLog:
         return self.entries(self.first_sequence - 1)
 
     def read(self, sequence: int) -> Entry:
-        """One entry, which is there. Raises LogDamagedError, OperationalError."""
+        """Return an entry, which must exist. Raises LogDamagedError or OperationalError."""
         with self._lock:
             segments = list(self._segments)
         invariant(
@@ -232,14 +234,14 @@ class SegmentedLog:
         return next(self._read(segments, sequence, sequence))
 
     def date_by(self, clock: LogClock) -> None:
-        """From now on entries have a time for their term, later than any here, and stay until `keep_from` says else."""
+        """Store increasing timestamps in the `term` of new entries, and retain all entries until `keep_from`."""
         if (last := self.last_sequence) >= self.first_sequence:
             clock.pass_by(self.read(last).term)
         with self._lock:
             self._clock, self.kept_from = clock, self._segments[0].first_sequence
 
     def keep_from(self, sequence: int) -> None:
-        """Dated entries before this one may go."""
+        """Allow the truncation of timestamped entries before `sequence`."""
         with self._lock:
             self.kept_from = sequence
 
@@ -249,15 +251,15 @@ class SegmentedLog:
             self._clock = None
 
     def can_truncate(self, before: int) -> bool:
-        """Whether `truncate` would delete anything."""
+        """Return whether `truncate` would delete anything."""
         with self._lock:
             oldest = self._segments[0]
             return oldest.first_sequence <= oldest.last_sequence < self._releasable(before)
 
     def truncate(self, before: int) -> None:
-        """Delete the segments all of whose entries come before this one. `last_sequence` stays.
+        """Delete the segments whose entries all precede `before`. `last_sequence` does not change.
 
-        A crash while it runs leaves a log that opens. Raises OperationalError, LogFailedError.
+        The operation is crash-safe. Raises OperationalError or LogFailedError.
         """
         with self._lock, self._turns.paused():
             self._check_usable()
@@ -269,7 +271,7 @@ class SegmentedLog:
             kept.append(self._segments[-1])
             if given_up := self._segments[: -len(kept)]:
                 try:
-                    # First, so that the files that are about to go are not missed.
+                    # Save the mark first, so that recovery does not report the deleted segments as missing.
                     self._mark.save(Mark(kept[0].first_sequence, self._durable), self._sync)
                     self._segments = kept
                     for segment in given_up:
@@ -279,9 +281,9 @@ class SegmentedLog:
                     raise file_error(error, f'cannot truncate the log in "{self._directory}"') from None
 
     def close(self) -> None:
-        """Make everything durable and give the files up. Closing twice is fine, and so is closing a failed log.
+        """Make everything durable and close the files. Closing twice, or closing a failed log, is harmless.
 
-        Raises LogFailedError; the log is closed all the same.
+        Raises LogFailedError, but closes the log even then.
         """
         with self._lock, self._turns.paused():
             if self._closed:
@@ -304,7 +306,7 @@ class SegmentedLog:
     ) -> None:
         self.close()
 
-    # All below but `_read`: the caller holds the lock.
+    # Except for `_read`, the methods below require the caller to hold the lock.
 
     def _check_usable(self, *, outcome_known: bool = True) -> None:
         self._check_not_failed(outcome_known=outcome_known)
@@ -327,7 +329,7 @@ class SegmentedLog:
         return Mark(self._segments[0].first_sequence, self._durable)
 
     def _sync_all(self, target: int) -> None:
-        """Make durable what was appended up to `target`, while other threads append more."""
+        """Fsync the entries up to `target`, releasing the lock so that other threads can append."""
         first = self._segments[0].first_sequence
         try:
             self._lock.release()
@@ -342,12 +344,12 @@ class SegmentedLog:
         try:
             self._sync(descriptor)
         except OSError as error:
-            # Before anything else is called: an interrupt that came now would make the failure be forgotten.
+            # Record the failure before any other call, or an interrupt could make it go unnoticed.
             self._failure = error
         self._check_not_failed(outcome_known=False)
 
     def _make_room(self, body_bytes: int) -> None:
-        """See that the present segment may take an entry of this size."""
+        """Start a new segment if the current one cannot take an entry of this size."""
         self._check_usable()
         if self._is_full(body_bytes):
             with self._turns.paused():
@@ -361,11 +363,11 @@ class SegmentedLog:
         return not is_empty and segment.end + body_bytes > self._segment_bytes
 
     def _finish_segment(self) -> None:
-        """Make the last segment durable, without what was allocated in advance."""
+        """Trim the last segment's preallocated space, and make the segment durable."""
         segment = self._segments[-1]
         try:
-            # Also if it seems to end there: what was cut off when a disk was full, or by a recovery that was killed,
-            # may come back after a power cut, and fdatasync need not care about a length that shrinks.
+            # Truncate even if the size looks right: bytes removed after a full disk or by a killed recovery can
+            # reappear after a power failure, and fdatasync need not persist a shrinking length.
             os.ftruncate(self._descriptor, segment.end)
             os.fsync(self._descriptor)
         except OSError as error:
@@ -376,7 +378,7 @@ class SegmentedLog:
         self._durable = segment.last_sequence
 
     def _begin_segment(self) -> None:
-        """Go on in a new file. The one before it is complete and durable by then."""
+        """Start a new segment, after making the current one complete and durable."""
         self._finish_segment()
         first = self._durable + 1
         try:
@@ -384,7 +386,7 @@ class SegmentedLog:
             descriptor = os.open(segment.path, os.O_RDWR)
         except BaseException as error:
             if segment_path(self._directory, first).exists():
-                # No entry may be added to the segment before it; and perhaps a power cut would take it away.
+                # The old segment can take no more entries, and the new one may not survive a power failure.
                 self._failure = error
                 self._check_not_failed(outcome_known=True)
             if isinstance(error, OSError):
@@ -407,19 +409,19 @@ class SegmentedLog:
         except OSError as error:
             self._cut(segment, error)
         if total_bytes >= _WRITTEN_EARLY_BYTES:
-            # Linux takes this as the word to begin writing, and waits for nothing: the next `sync` finds little to do.
+            # This makes Linux start writeback without waiting, so the next `sync` has little to do.
             with suppress(OSError):
                 os.posix_fadvise(self._descriptor, segment.end, total_bytes, os.POSIX_FADV_DONTNEED)
 
     def _allocate(self, end: int) -> None:
-        """Have the file system set space aside, since an fsync that need not make the file longer is faster."""
+        """Preallocate space, since an fsync is faster if it need not extend the file."""
         wanted = end + _PREALLOCATED_BYTES - self._allocated
         with suppress(OSError):
             os.posix_fallocate(self._descriptor, self._allocated, wanted)
         self._allocated = end + _PREALLOCATED_BYTES
 
     def _cut(self, segment: Segment, error: OSError) -> None:
-        """Take back what was written of an entry that did not fit, and raise the error."""
+        """Remove a partially written entry, and raise the error."""
         try:
             os.ftruncate(self._descriptor, segment.end)
         except OSError as second:
@@ -440,7 +442,7 @@ class SegmentedLog:
 
 
 def _check_is_there(directory: Path) -> None:
-    """Refuse to take a log that was lost for a new one. Raises LogDamagedError."""
+    """Raise LogDamagedError for a missing log, so that it is not mistaken for a new one."""
     if not any(directory.glob("*.log")):
         problem = "has no segments" if directory.exists() else "is missing"
         raise LogDamagedError(

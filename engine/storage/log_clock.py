@@ -1,6 +1,6 @@
-"""The clock that puts the WAL records and catalog changes of a database into one order.
+"""This module provides the clock that totally orders a database's WAL records and catalog changes.
 
-Promises: each reading is greater than all before it, wherever the system's clock goes. Safe for threads.
+Its readings strictly increase, even if the system clock jumps. It is thread-safe.
 """
 
 from __future__ import annotations
@@ -10,16 +10,16 @@ import time
 from collections.abc import Callable
 
 CLOCK_LEAD_US = 5_000_000
-"""A log that is further ahead of a machine's clock tells of a clock that is, or was, wrong."""
+"""If the log is further ahead of the system clock than this, some clock is or was wrong."""
 
 
 def now_us() -> int:
-    """The system's time, in microseconds since 1970."""
+    """Return the system time in microseconds since 1970."""
     return time.time_ns() // 1000
 
 
 class LogClock:
-    """system_us: the time that it follows as far as it can."""
+    """This clock follows `system_us` as closely as it can while strictly increasing."""
 
     def __init__(self, system_us: Callable[[], int] = now_us) -> None:
         self._system_us = system_us
@@ -28,16 +28,16 @@ class LogClock:
 
     @property
     def last_us(self) -> int:
-        """The latest time that it has given or passed; 0 for none."""
+        """Return the latest time issued or observed, or 0 if there is none."""
         return self._last_us
 
     def next_us(self) -> int:
-        """A time that no other call gives."""
+        """Return a unique time that is later than all previous ones."""
         with self._lock:
             self._last_us = max(self._last_us + 1, self._system_us())
             return self._last_us
 
     def pass_by(self, time_us: int) -> None:
-        """Give only later times than one that another clock has given, or this one before a restart."""
+        """Advance the clock to a time from another clock, or from before a restart."""
         with self._lock:
             self._last_us = max(self._last_us, time_us)

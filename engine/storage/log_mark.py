@@ -1,11 +1,10 @@
-"""The mark of a log: up to which entry it is known to be durable, and from which one it has to be there.
+"""This module stores a log's *mark*: its first required entry, and the last one known to be durable.
 
-The log alone cannot tell a last entry that was damaged later from one that a crash cut short, nor a missing file from
-one that was deleted on purpose. The mark can: it is written after the log was made durable, and before a segment is
-deleted.
-Promises: never ahead of the log. After a power cut it may be behind, since `durable` is not waited for.
-A mark that is missing or damaged is as good as none: checks become weaker, the log is read all the same.
-Leaves to others: what follows from it (`log_recovery.py`). docs/specifications/log-format.md has the format.
+The log alone cannot distinguish a corrupted last entry from a torn write, or a lost segment from a deleted one. The
+mark can, because it is written after each fsync and before each deletion.
+
+The mark is never ahead of the log. After a power failure it may lag, since updates of `durable` are not fsynced. A
+missing or damaged mark only weakens the checks of `log_recovery.py`. docs/specifications/log-format.md has the format.
 """
 
 from __future__ import annotations
@@ -29,14 +28,14 @@ _CHECKSUM = struct.Struct("<I")
 
 @dataclass(frozen=True, slots=True)
 class Mark:
-    """first: entries before it were given up. durable: entries up to it are on disk; at least first − 1."""
+    """Entries before `first` were truncated. Those up to `durable`, which is at least `first` − 1, are on disk."""
 
     first: int
     durable: int
 
 
 class MarkFile:
-    """The file of a mark, open for writing."""
+    """This is a mark's file, open for reading and writing."""
 
     def __init__(self, path: Path, identity: Identity) -> None:
         """Open the file, and make it if it is missing. Raises OSError."""
@@ -44,7 +43,7 @@ class MarkFile:
         self._descriptor = os.open(path, os.O_RDWR | os.O_CREAT, 0o666)
 
     def read(self) -> Mark | None:
-        """The mark, or None if it is not there, damaged or another shard's."""
+        """Return the mark, or None if it is missing, is damaged or belongs to another log."""
         data = os.pread(self._descriptor, _FIELDS.size + _CHECKSUM.size, 0)
         if len(data) < _FIELDS.size + _CHECKSUM.size:
             return None
@@ -54,17 +53,17 @@ class MarkFile:
         return Mark(first, durable)
 
     def note(self, mark: Mark) -> None:
-        """Write the mark without waiting for the disk. A mark that cannot be written stays as it was."""
+        """Write the mark without an fsync. If the write fails, the old mark remains."""
         with suppress(OSError):
             self._write(mark)
 
     def save(self, mark: Mark, sync: Callable[[int], None]) -> None:
-        """Write the mark and wait for the disk. Raises OSError."""
+        """Write and fsync the mark. Raises OSError."""
         self._write(mark)
         sync(self._descriptor)
 
     def close(self) -> None:
-        """Give the file up."""
+        """Close the file."""
         os.close(self._descriptor)
 
     def _write(self, mark: Mark) -> None:

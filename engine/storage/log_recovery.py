@@ -1,10 +1,11 @@
-"""Opening a log: which segments there are, what a crash left at the end, and what is damage.
+"""This module verifies a log when it is opened, and distinguishes a torn tail from corruption.
 
-Promises: what it returns has been checked entry by entry, and is durable: bytes that were not known to be so are
-written again and synced, since after a failed fsync the kernel's cache may hold what the disk does not.
-A tail that a crash tore is cut off. Anything else that is not as it was written raises LogDamagedError, and nothing is
-changed: a bad entry is a torn one only if nothing says that it was durable, neither the mark nor a later entry.
-Leaves to others: the format (`log_segment.py`), everything after opening (`log.py`).
+Every returned entry is verified and durable. Bytes not known to be durable are rewritten and fsynced, since after a
+failed fsync the page cache may hold data that the disk does not.
+
+A torn tail is removed. A bad entry counts as torn only if neither the mark nor a later entry says that it was durable.
+Any other damage raises LogDamagedError and changes nothing. `log_segment.py` implements the format, and `log.py`
+everything after opening.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _COPY_BYTES = 1 << 20
 
 @dataclass(frozen=True, slots=True)
 class Recovered:
-    """segments: in order, at least one. repaired_bytes: how many a crash had left torn at the end."""
+    """This holds one or more `segments` in order. `repaired_bytes` is the size of the torn tail."""
 
     segments: list[Segment]
     repaired_bytes: int
@@ -42,7 +43,7 @@ class Recovered:
 def recover(
     directory: Path, identity: Identity, mark_file: MarkFile, sync: Callable[[int], None]
 ) -> Recovered | None:
-    """Read and check the log in `directory`; None if there is none. Raises LogDamagedError, OSError."""
+    """Verify the log in `directory`, or return None if there is none. Raises LogDamagedError or OSError."""
     mark = mark_file.read()
     paths, left = _segment_paths(directory, mark)
     if not paths:
@@ -62,17 +63,17 @@ def recover(
         )
     _make_durable(last, durable, sync)
     if left:
-        # First, as in a truncation: the mark that says that these are not needed may be in the kernel's memory alone.
+        # Save the mark first, as truncation does. The one that releases these files may be only in the page cache.
         mark_file.save(Mark(segments[0].first_sequence, last.last_sequence), sync)
         for path in left:
             path.unlink()
-    # A process that was killed may have left the last segment, and not its name: what comes into it now has to stay.
+    # A killed process may have created the last segment without making its directory entry durable.
     sync_directory(directory)
     return Recovered(segments, torn_end - last.end)
 
 
 def _segment_paths(directory: Path, mark: Mark | None) -> tuple[list[Path], list[Path]]:
-    """The segments in order, and the files that a crash left when one was made or some were deleted."""
+    """Return the segments in order, and the leftovers of an interrupted creation or truncation."""
     paths = sorted(directory.glob("*.log"))
     left = list(directory.glob("*.new"))
     if mark is not None:
@@ -88,7 +89,7 @@ def _segment_paths(directory: Path, mark: Mark | None) -> tuple[list[Path], list
 
 
 def _read(paths: list[Path], identity: Identity, mark: Mark | None) -> tuple[list[Segment], int, str | None]:
-    """The segments, the last sequence known to be durable, and why reading the last segment stopped."""
+    """Return the segments, the last sequence known to be durable, and why the last scan stopped."""
     segments: list[Segment] = []
     durable = mark.durable if mark is not None else 0
     problem: str | None = None
@@ -111,7 +112,7 @@ def _read(paths: list[Path], identity: Identity, mark: Mark | None) -> tuple[lis
 
 
 def _make_durable(segment: Segment, durable: int, sync: Callable[[int], None]) -> None:
-    """Cut off what is behind the last entry, and write the entries that are not known to be durable once more."""
+    """Truncate the segment after its last entry, and rewrite the entries not known to be durable."""
     descriptor = os.open(segment.path, os.O_RDWR)
     try:
         if os.fstat(descriptor).st_size > segment.end:

@@ -1,9 +1,8 @@
-"""A segment: one file of a log, and how its entries are written, read and checked.
+"""This module writes, reads and verifies a segment, which is one file of a log.
 
-Promises: an entry is believed only after its checksums agree, and a length only after the checksum over it does.
-Nothing here needs more memory than the one entry asked for.
-Leaves to others: which segments make a log and what to do about damage (`log_recovery.py`), appending and making
-durable (`log.py`). The format is specified in docs/specifications/log-format.md.
+Neither an entry nor its length is trusted before its checksum matches. Memory use is bounded by the requested entry.
+The format is specified in docs/specifications/log-format.md. `log_recovery.py` handles damage, and `log.py` appends and
+fsyncs.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ _SEGMENT_HEADER = struct.Struct("<8sIiQ36s")
 _CHECKSUM = struct.Struct("<I")
 
 GUARD_HEADER = _MAGIC_AND_FORMAT.pack(_MAGIC, 2).ljust(SEGMENT_HEADER_BYTES, b"\0")
-"""Makes versions with per-shard logs ask for an upgrade. Format 2 is reserved for it."""
+"""This header makes versions with per-shard logs ask for an upgrade. Format 2 is reserved for it."""
 
 _MARKER = b"\xd7ent"
 _PREFIX = struct.Struct("<4sI")
@@ -44,13 +43,13 @@ _ENTRY_HEADER_BYTES_MAX = _ENTRY_HEADER_BYTES + TRANSACTION_BYTES_MAX
 
 _INDEX_BYTES = 64 * 1024
 _READ_BYTES = 256 * 1024
-_PARTS_MAX = 1024  # Linux writes no more buffers in one call.
+_PARTS_MAX = 1024  # Linux writes at most this many buffers per call.
 
 Buffer = bytes | bytearray | memoryview
 
 
 class EntryKind(IntEnum):
-    """What an entry is for. The numbers are part of the format."""
+    """These are the kinds of entries. Their numbers are part of the format."""
 
     OPERATIONS = 1
     COMMIT = 2
@@ -59,15 +58,15 @@ class EntryKind(IntEnum):
     """This and PREPARE occur only in the per-shard logs of earlier versions."""
     ABORT = 5
     ARCHIVE_ONLY = 6
-    """Migrated from such a log for the archive: the byte of another kind, then that kind's body."""
+    """This entry was migrated from such a log for the archive. It holds the original kind's byte, then its body."""
 
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """One entry of a log.
+    """This is one log entry. Sequences are consecutive.
 
-    sequence: its place; entries of a log are numbered without gaps. term: its time if the log is dated, else 0.
-    transaction: whose it is, up to 64 ASCII characters. body: up to 4 GiB, for others to interpret.
+    `term` is its timestamp if the log records them, and otherwise 0. `transaction` is a name of up to 64 ASCII
+    characters, and `body` is up to 4 GiB of opaque data.
     """
 
     sequence: int
@@ -79,18 +78,18 @@ class Entry:
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """Whose log it is. database_id: up to 36 bytes of UTF-8. shard: a number, or −2 for all shards."""
+    """This identifies a log's owner. `database_id` has up to 36 bytes of UTF-8, and `shard` is −2 for all shards."""
 
     database_id: str
     shard: int
 
 
 class Unreadable(Exception):  # noqa: N818  (not an error yet: whoever reads decides what it means)
-    """No valid entry begins here; the text says why."""
+    """No valid entry begins at this offset. The message says why."""
 
 
 class EntryHeader(NamedTuple):
-    """The header of an entry. durable: the last sequence that was known to be durable when the entry was written."""
+    """This is an entry's header. `durable` is the last sequence known to be durable when it was written."""
 
     body_checksum: int
     body_bytes: int
@@ -102,16 +101,16 @@ class EntryHeader(NamedTuple):
 
     @property
     def total_bytes(self) -> int:
-        """Header and body."""
+        """Return the combined size of the header and the body."""
         return _ENTRY_HEADER_BYTES + len(self.transaction) + self.body_bytes
 
 
 @dataclass(slots=True)
 class Segment:
-    """A segment and what is known of it.
+    """This holds the metadata of one segment.
 
-    seed: where its entries' checksums begin, so that an entry of any other segment is no entry of this one.
-    end: the offset behind its last entry. index: (sequence, offset) of an entry about every 64 KiB.
+    `seed` initializes the entries' checksums, so that entries of other segments are invalid here. `end` is the offset
+    after the last entry. `index` has a (sequence, offset) pair about every 64 KiB.
     """
 
     path: Path
@@ -122,25 +121,25 @@ class Segment:
     index: list[tuple[int, int]] = field(default_factory=list)
 
     def add(self, total_bytes: int) -> None:
-        """Note that the next entry lies at `end` and has so many bytes."""
+        """Record a new entry of `total_bytes` at `end`."""
         self.last_sequence += 1
         if not self.index or self.end - self.index[-1][1] >= _INDEX_BYTES:
             self.index.append((self.last_sequence, self.end))
         self.end += total_bytes
 
     def offset_near(self, sequence: int) -> int:
-        """The offset of some entry at or before `sequence`, and not far before it."""
+        """Return the offset of the nearest indexed entry at or before `sequence`."""
         at = bisect_right(self.index, sequence, key=lambda known: known[0])
         return self.index[at - 1][1] if at else SEGMENT_HEADER_BYTES
 
 
 def segment_path(directory: Path, first_sequence: int) -> Path:
-    """The file of the segment that begins with this sequence. Names sort as the segments do."""
+    """Return the path of the segment that begins at this sequence. Names sort in log order."""
     return directory / f"{first_sequence:020}.log"
 
 
 def damaged(path: Path, offset: int, problem: str) -> LogDamagedError:
-    """The error for damage in a segment, with its place."""
+    """Return the error for corruption at an offset in a segment."""
     return LogDamagedError(
         f'the log "{path}" is damaged at byte {offset}: {problem}',
         hint="Nothing was changed. Restore the database directory from a backup, and check the disk.",
@@ -150,9 +149,9 @@ def damaged(path: Path, offset: int, problem: str) -> LogDamagedError:
 def create_segment(
     directory: Path, identity: Identity, first_sequence: int, sync: Callable[[int], None]
 ) -> Segment:
-    """Make an empty segment, durably: under its name there never is anything but a whole header.
+    """Create an empty segment atomically and durably.
 
-    Raises OSError. There is a file under its name then only if the name could not be made durable.
+    Raises OSError, after which the file exists only if the directory's fsync was what failed.
     """
     header = _pack_segment_header(identity, first_sequence)
     path = segment_path(directory, first_sequence)
@@ -161,7 +160,7 @@ def create_segment(
 
 
 def open_segment(path: Path, identity: Identity) -> Segment:
-    """A segment that is there, its header checked and its entries not yet read. Raises LogDamagedError, OSError."""
+    """Open a segment and verify its header, without reading entries. Raises LogDamagedError or OSError."""
     with path.open("rb") as file:
         header = file.read(SEGMENT_HEADER_BYTES)
     if len(header) < SEGMENT_HEADER_BYTES or not header.startswith(_MAGIC):
@@ -192,7 +191,7 @@ def open_segment(path: Path, identity: Identity) -> Segment:
 
 
 def _seed(header: bytes) -> int:
-    """The segment's own checksum. Not one over all of the header: that would be the same for every header."""
+    """Return the header's stored checksum. A CRC that included it would be the same for every header."""
     (seed,) = _CHECKSUM.unpack_from(header, SEGMENT_HEADER_BYTES - _CHECKSUM.size)
     return int(seed)
 
@@ -205,14 +204,14 @@ def _pack_segment_header(identity: Identity, first_sequence: int) -> bytes:
 
 
 def pack_entry_header(header: EntryHeader, seed: int) -> bytes:
-    """The bytes that stand before the body."""
+    """Serialize an entry header."""
     *fields, transaction = header
     data = _FIELDS.pack(*fields, len(transaction)) + transaction
     return _PREFIX.pack(_MARKER, crc32(data, seed)) + data
 
 
 def unpack_entry_header(data: bytes, at: int, seed: int) -> EntryHeader | None:
-    """The header that begins at `data[at]`, or None if no valid one does."""
+    """Parse the header at `data[at]`, or return None if it is invalid."""
     fields_at = at + _PREFIX.size
     transaction_at = at + _ENTRY_HEADER_BYTES
     if len(data) < transaction_at:
@@ -226,10 +225,10 @@ def unpack_entry_header(data: bytes, at: int, seed: int) -> EntryHeader | None:
 
 
 def scan(segment: Segment) -> tuple[int, str | None]:
-    """Check the entries from `segment.end` on, and add to the segment those that are valid.
+    """Verify the entries from `segment.end` on, and add the valid ones to the segment.
 
-    Returns the greatest sequence that they say was durable, and why it stopped: None at the end of the file.
-    Raises LogDamagedError for a valid entry that is not the next one, OSError.
+    Return the greatest sequence that they record as durable, and why the scan stopped, or None at the end of the file.
+    Raises LogDamagedError for a valid entry out of sequence, or OSError.
     """
     durable = 0
     with segment.path.open("rb", buffering=_READ_BYTES) as file:
@@ -252,10 +251,10 @@ def scan(segment: Segment) -> tuple[int, str | None]:
 
 
 def survey_tail(segment: Segment) -> tuple[int, int]:
-    """What lies behind the last valid entry, where the next one is damaged or was never written.
+    """Inspect the bytes after the last valid entry.
 
-    Returns the offset behind the last byte there that is not zero, and the greatest sequence that was durable by the
-    word of entry headers found there, which are looked for at every offset.
+    Return the offset after the last nonzero byte, and the greatest durable sequence in any valid entry header found
+    there, at any offset.
     """
     last, durable = segment.end, 0
     with segment.path.open("rb", buffering=0) as file:
@@ -275,7 +274,7 @@ def survey_tail(segment: Segment) -> tuple[int, int]:
 
 
 def offset_of(segment: Segment, sequence: int) -> int:
-    """The offset of an entry that the segment has. Raises LogDamagedError, OSError."""
+    """Return the offset of an entry, which must be in the segment. Raises LogDamagedError or OSError."""
     with segment.path.open("rb", buffering=_READ_BYTES) as file:
         offset = segment.offset_near(sequence)
         file.seek(offset)
@@ -288,7 +287,7 @@ def offset_of(segment: Segment, sequence: int) -> int:
 
 
 def read_entries(segment: Segment, first: int, last: int) -> Iterator[Entry]:
-    """The entries from `first` to `last`, which the segment has. Raises LogDamagedError, OSError."""
+    """Yield the entries `first` to `last`, which must be in the segment. Raises LogDamagedError or OSError."""
     with segment.path.open("rb", buffering=_READ_BYTES) as file:
         offset = segment.offset_near(first)
         file.seek(offset)
@@ -348,9 +347,9 @@ def _kind(header: EntryHeader) -> EntryKind:
 
 
 def write_whole(path: Path, parts: Sequence[Buffer], sync: Callable[[int], None]) -> None:
-    """Make a file durably: under its name there never is anything but all of these parts.
+    """Create a file from these parts, atomically and durably.
 
-    Raises OSError. There is a file under its name then only if the name could not be made durable.
+    Raises OSError, after which the file exists only if the directory's fsync was what failed.
     """
     new = path.with_suffix(".new")
     try:
@@ -369,7 +368,7 @@ def write_whole(path: Path, parts: Sequence[Buffer], sync: Callable[[int], None]
 
 
 def write_at(descriptor: int, parts: Sequence[Buffer], offset: int, total_bytes: int) -> None:
-    """Write all of these parts, one behind the other, without putting them together first. Raises OSError."""
+    """Write all parts consecutively at `offset`, without concatenating them first. Raises OSError."""
     if len(parts) <= _PARTS_MAX and os.pwritev(descriptor, parts, offset) == total_bytes:
         return
     left = [view for part in parts if (view := memoryview(part).cast("B")).nbytes]

@@ -1,9 +1,9 @@
-"""Whose turn it is to make the log durable: one fsync at a time, each for all that were waiting when it began.
+"""This module implements group commit: one fsync runs at a time, for all threads that were waiting when it began.
 
-Promises: who waits is woken once, when its fsync is done or when it has to do the next one itself. While somebody can
-go on, nobody is left waiting: a thread that was woken and leaves without taking its turn passes it on.
-Leaves to others: the fsync, and what is durable after it (`log.py`). All methods are called with the lock held; they
-let it go while they wait.
+A waiter is woken once, when its fsync is done or when it must run the next one. No wake-up is lost: a woken thread that
+leaves without running its fsync wakes another.
+
+All methods require the lock, and release it while waiting. `log.py` runs the fsync and tracks what is durable.
 """
 
 from __future__ import annotations
@@ -14,22 +14,22 @@ from contextlib import contextmanager
 
 
 class Turns:
-    """The turns of one log. lock: the log's."""
+    """This class coordinates the fsyncs of one log, under that log's `lock`."""
 
     def __init__(self, lock: threading.Lock) -> None:
         self._covered = threading.Condition(lock)
-        """Where those wait whose entries the fsync that is running makes durable."""
+        """Threads wait here if the running fsync covers their entries."""
         self._following = threading.Condition(lock)
-        """Where those wait who need another fsync after it. One of them is woken to do it."""
+        """Threads wait here for the next fsync. One of them is woken to run it."""
         self._idle = threading.Condition(lock)
-        """Where those wait who need the log without an fsync running."""
+        """Threads wait here until no fsync is running."""
         self._target: int | None = None
         self._pausing = 0
 
     def begin_or_wait(self, up_to: int, last_sequence: int) -> bool:
-        """True if the caller is to do an fsync, and to call `end` after it; otherwise it has waited for one.
+        """Return True if the caller must run an fsync and then call `end`. Otherwise wait, and return False.
 
-        up_to: what the caller needs. last_sequence: up to which entry an fsync reaches if it begins now.
+        The caller needs the entries `up_to`, and an fsync that starts now covers `last_sequence`.
         """
         if self._target is None and not self._pausing:
             self._target = last_sequence
@@ -41,13 +41,13 @@ class Turns:
         try:
             self._following.wait()
         except BaseException:
-            # An interrupted thread may have been the one that was woken to go on.
+            # The interrupted thread may have been woken to run the next fsync.
             self._following.notify()
             raise
         return False
 
     def end(self, *, failed: bool) -> None:
-        """The fsync is over. failed: there will be no other, so nobody waits for one any longer."""
+        """Wake the waiters after an fsync. If it `failed`, wake all of them, since no other will follow."""
         self._target = None
         self._covered.notify_all()
         if failed:
@@ -58,10 +58,10 @@ class Turns:
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Without an fsync running, and without one beginning. For changes of what is synced.
+        """Wait for the running fsync and block new ones, so that the caller can change the files.
 
-        An fsync of the caller's own belongs in here: if two of one descriptor overlap, the kernel tells an error to one
-        of them only.
+        The caller's own fsync must run in this block: if two overlap on one descriptor, the kernel reports an error to
+        only one.
         """
         self._pausing += 1
         try:

@@ -1,8 +1,9 @@
-"""Intervals that Arrow cannot carry: it counts their time in nanoseconds, of which 64 bits hold some 292 years.
+"""This module detects intervals whose time part overflows Arrow's 64-bit nanoseconds, at about 292 years.
 
-DuckDB 2.0.1 lets the number overflow without a word. Months and days are counted apart, and have no such limit.
-Promises: SQL that fails for such a value, wherever in a type it stands, and leaves all others as they are.
-Leaves to others: where rows leave as Arrow (`duck.py`).
+DuckDB 2.0.1 overflows silently. Months and days are stored separately, and have no such limit.
+
+The generated SQL fails for such a value at any depth of a nested type, and leaves other values unchanged. `duck.py`
+applies it when rows are exported.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ from ..types import quote_string
 
 _MOST_US = (2**63 - 1) // 1000
 _PARTS_US = {"hour": 3_600_000_000, "minute": 60_000_000, "microsecond": 1}
-"""DuckDB's microseconds have the seconds in them."""
+"""DuckDB's `microsecond` part includes the seconds."""
 _TOO_LONG = quote_string(
     "an INTERVAL whose time part exceeds 2562047 hours (292 years) cannot be sent to a shard, the WAL or "
     "another node; express most of it in days or months"
@@ -21,23 +22,23 @@ _TOO_LONG = quote_string(
 
 
 def has_intervals(kind: Any) -> bool:
-    """Whether a type of DuckDB's client is an INTERVAL, or has one inside."""
+    """Return whether a DuckDB client type is or contains an INTERVAL."""
     return "INTERVAL" in str(kind) and bool(_is_too_long("", kind, 0))
 
 
 def checked(value: str, kind: Any) -> str:
-    """SQL for a value of a type that `has_intervals`."""
+    """Wrap a value, whose type satisfies `has_intervals`, in SQL that fails on overflow."""
     return f"CASE WHEN {_is_too_long(value, kind, 0)} THEN system.main.error({_TOO_LONG}) ELSE {value} END"
 
 
 def _is_too_long(value: str, kind: Any, depth: int) -> str:
-    """A condition; empty if no INTERVAL is in the type. depth: how many lambdas it stands in."""
+    """Return the overflow condition, or nothing if the type has no INTERVAL. `depth` counts enclosing lambdas."""
     if str(kind) == "AGGREGATE_STATE":
         return ""
     match kind.id:
         case "interval":
             parts = (f"system.main.date_part('{part}', {value}) * {us}" for part, us in _PARTS_US.items())
-            # The hours alone tell it of nearly all values, for a third of the work.
+            # The hours alone rule out nearly all values, at a third of the cost.
             may_be = (
                 f"system.main.abs(system.main.date_part('hour', {value})) >= {_MOST_US // _PARTS_US['hour']}"
             )

@@ -1,15 +1,15 @@
-"""The memory budget of a DuckDB instance: `memory_limit`, and a reserve beyond it for work that must not fail.
+"""This module manages an instance's `memory_limit`, and a reserve beyond it for work that must not fail.
 
-DuckDB has one pool for everything, and whoever allocates while it is full gets the error. A commit, rollback, flush,
-replay or checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can take
-that room too, so a watchdog keeps half of it free by canceling the largest ones. If no query is the cause, it raises
-the limit further and logs a warning. The limit is lowered again when the last reservation ends. While statements
-compete for a full pool, the watchdog keeps a reserve all the time, so that small statements and logins get through.
+DuckDB has one pool for everything, and any allocation fails while it is full. A commit, rollback, flush, replay or
+checkpoint therefore runs inside `reserve()`, which raises DuckDB's limit if memory is short. Queries can use that
+memory too, so a watchdog keeps half of it free by canceling the largest ones. If no query is the cause, it raises the
+limit further and logs a warning. The limit is lowered again when the last reservation ends. While statements compete
+for a full pool, the watchdog keeps a reserve all the time, so that small statements and logins get through.
 
 DuckDB cannot evict the blocks of an index that it has loaded. Indexes beyond half of the limit are therefore not
 charged to it, so that queries still run, and `check_load` stops their growth.
 
-The budget makes a lack of memory unlikely, not impossible: `transactions/supervisor.py` handles what remains.
+The budget makes running out of memory unlikely, not impossible: `transactions/supervisor.py` handles what remains.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ log = logger("duckraft.memory")
 _T = TypeVar("_T")
 
 SHORT_RESERVE_BYTES, LONG_RESERVE_BYTES = 64 << 20, 256 << 20
-"""The least reserve for a commit or flush, and for a checkpoint or any work that lasts longer than `_LONG_S`."""
+"""These are the minimum reserves for a commit or flush, and for a checkpoint or any work beyond `_LONG_S`."""
 _RESERVE_SHARE = 8
 """A large limit has a reserve of this fraction. With DuckDB's default limit, both together are 90 % of the RAM."""
 _LONG_S = 0.03
@@ -48,7 +48,7 @@ _FRESH_S = 0.05
 _PRESSURE_S = 10.0
 """After a statement has run out of memory, the pool may be full at any instant for this long, whatever was measured."""
 _GROWTH_BYTES_PER_S = 500e6
-"""About how fast a query can fill memory, per second of CPU time."""
+"""A query can fill about this much memory per second of CPU time."""
 _CANCEL_PAUSE_S = 0.03
 _LEAST_VICTIM_SHARE = 64
 """A statement that cannot hold this fraction of the limit is never canceled: an idle result may have the memory."""
@@ -56,7 +56,7 @@ _WARN_PAUSE_S = 60.0
 _ATTEMPTS = 6
 _SAMPLES = 200
 _ENTRY_BYTES = 16
-"""About what an index needs for each row: 9 bytes for consecutive integers, and 46 for random UUIDs."""
+"""An index needs about this much per row: 9 bytes for consecutive integers, and 46 for random UUIDs."""
 _LARGE_INDEX_SHARE = 16
 _DELETE_INDEX_SHARE = 4
 
@@ -69,7 +69,10 @@ _LIMIT = """SELECT coalesce(TRY(system.main.parse_formatted_bytes(?::VARCHAR)),
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """One measurement of the pool. working: all but caches. unspillable: the part of `query` that cannot go to disk."""
+    """This is one measurement of the pool.
+
+    `working_bytes` excludes caches. `unspillable_bytes` is the part of `query_bytes` that cannot go to disk.
+    """
 
     at_s: float = -math.inf
     working_bytes: int = 0
@@ -79,42 +82,42 @@ class Usage:
 
 
 class MemoryBudget:
-    """The budget is safe for threads, and does nothing until `attach`. statements: returns those that are running."""
+    """The budget is thread-safe, and does nothing until `attach`. `statements` returns the running statements."""
 
     def __init__(self, statements: Callable[[], Iterable[Running]] = tuple) -> None:
         self.setting: str | None = None
-        """The limit as the user wrote it; None for DuckDB's default."""
+        """This is the limit as the user wrote it, or None for DuckDB's default."""
         self._statements = statements
         self._instance: duck.Connection | None = None
         self._connection: duck.Connection | None = None
         self._lock = threading.RLock()
         self._limit: tuple[int | None] | None = None
-        """The limit in bytes, once it was read."""
+        """This caches the limit in bytes, once it has been read."""
         self._raised_bytes: int | None = None
-        """DuckDB's limit while it is higher than the user's."""
+        """This is DuckDB's limit while it is higher than the user's."""
         self._reservations: dict[object, tuple[float, int]] = {}
-        """For each, from when it counts as long, and how often its work has run out of memory."""
+        """Each reservation has the time from which it counts as long, and its number of out-of-memory failures."""
         self._index_room_bytes = 0
-        """By how much it was last raised for indexes."""
+        """The limit was last raised by this much for indexes."""
         self._samples = deque([Usage()], _SAMPLES)
         self._is_watched = False
         self._canceled_at_s = self._warned_at_s = -math.inf
 
     def attach(self, instance: duck.Connection | None, setting: str | None = None) -> None:
-        """Manage an instance that was opened with this limit, or for None no instance."""
+        """Manage an instance that was opened with the limit `setting`. None detaches the budget."""
         with self._lock:
             if self._connection is not None:
                 self._connection.close()
             self._instance, self._connection, self.setting = instance, None, setting
             self._limit = self._raised_bytes = None
             self._samples.append(Usage())
-        if instance is not None:  # It makes views and sequences follow DDL that is already committed.
+        if instance is not None:  # This connection updates views and sequences after committed DDL.
             budget = weakref.proxy(self)  # The registry must not keep the instance alive through it.
             duck.insist_on(instance, lambda work: budget.insist(work))
 
     @property
     def limit_bytes(self) -> int | None:
-        """The user's limit; None if there is none. Raises errors.Error."""
+        """Return the user's limit, or None if there is none. Raises errors.Error."""
         if (known := self._limit) is None:
             with self._lock:
                 if self._instance is None:
@@ -131,7 +134,7 @@ class MemoryBudget:
 
     @contextmanager
     def reserve(self, *, is_long: bool = False, failures: int = 0) -> Iterator[None]:
-        """Keep memory free for the block. failures: doubles the reserve so many times. This never raises."""
+        """Keep memory free for the block. Each of `failures` doubles the reserve. This never raises."""
         token, now_s = object(), time.monotonic()
         try:
             with self._lock:
@@ -179,9 +182,9 @@ class MemoryBudget:
         return self.insist(work)
 
     def adjust(self, age_s: float = 0.0) -> bool:
-        """Bring DuckDB's limit up to date, as after a lack of memory. Returns whether it has risen for indexes.
+        """Update DuckDB's limit, as after running out of memory. Return whether it has risen for indexes.
 
-        age_s: how old a measurement may be. While statements compete, this is left to the watchdog.
+        `age_s` is the maximum age of a measurement. While statements compete, this is left to the watchdog.
         """
         if self._is_watched and self._is_contended():
             return False
@@ -193,12 +196,12 @@ class MemoryBudget:
 
     @property
     def has_outgrown_indexes(self) -> bool:
-        """Whether indexes took more than the limit when they were last measured."""
+        """Return whether indexes exceeded the limit when they were last measured."""
         limit = self._limit and self._limit[0]
         return bool(limit and self._samples[-1].index_bytes > limit)
 
     def check_load(self, table: str, rows: Callable[[], int]) -> None:
-        """Raise OperationalError (53200) if a table's index must not grow. rows: counts the rows that it indexes."""
+        """Raise OperationalError (53200) if a table's index must not grow. `rows` counts the indexed rows."""
         limit = self.limit_bytes
         if not self._is_watched:  # Otherwise the measurement is fresh.
             with self._lock, suppress(Error):
@@ -328,7 +331,7 @@ class MemoryBudget:
         self._raised_bytes = raised_bytes
 
     def _can_evict_to(self, size_bytes: int) -> bool:
-        """Whether DuckDB can spill enough. Only a lower limit makes it try, so that is set for an instant."""
+        """Return whether DuckDB can spill down to this size, by briefly setting it as the limit."""
         try:
             self._rows(f"{_set_sql(f'{size_bytes} bytes')}; {_set_sql(f'{self._raised_bytes} bytes')}")
         except OperationalError:
@@ -378,10 +381,11 @@ class MemoryBudget:
 
 
 def largest(statements: Sequence[Running], samples: Sequence[Usage], least_bytes: int) -> Running | None:
-    """Guess which statement holds the most memory, since DuckDB counts only the total. None if all hold too little.
+    """Guess which statement holds the most memory, since DuckDB counts only the total.
 
-    A statement holds no more than it had the CPU time to fill, nor than the total has grown by since it began. Of those
-    for which that is much, the youngest is chosen: the older ones were already running before the growth.
+    A statement holds no more than its CPU time could fill, or than the total has grown since it began. Among those with
+    a high bound the youngest is chosen, as the older ones were running before the growth. Return None if all are below
+    `least_bytes`.
     """
     rises = [(after.at_s, after.query_bytes - before.query_bytes) for before, after in pairwise(samples)]
 
@@ -406,7 +410,7 @@ def _canceled() -> QueryCanceledError:
 
 
 def _base(limit: int, usage: Usage) -> int:
-    """The limit that leaves statements half of the user's, whatever indexes take."""
+    """Return a limit that leaves statements half of the user's limit, however large the indexes are."""
     return max(limit, usage.index_bytes + limit // 2)
 
 

@@ -1,4 +1,4 @@
-"""What is written to a shard's log: statements, each with all that it takes to give the same rows when it runs again.
+"""This module encodes WAL *operations*: statements with everything that is needed to replay them identically.
 
     version (1 byte), number of operations (4 bytes), then each operation:
     SQL, parameters, settings, head: values as in `value_codec.py`
@@ -15,13 +15,11 @@ Their parameters are the fields of `StoredParts`. A third directive is never exe
     CAPTURED         old and new rows for subscribers. Its parameters are a table's schema and name and, unless the
                      operation has rows, a list of them. Each row begins with a weight: 1 if it was added, -1 if removed
 
-Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier
-releases read all other bodies and reject these.
+Only a body with a directive has `VERSION_WITH_DIRECTIVES`, so earlier releases read all other bodies and reject these.
 
-Promises: `decode` gives what `encode` was given, as far as DuckDB can tell; `apply` runs an operation as it was run;
-what `joined` makes of several does what they do.
-Leaves to others: that running it again gives the same (`parser/determinism.py`, `executor/dml`), transactions, and
-where the bytes lie (`log.py`).
+`decode` restores what `encode` was given, as far as DuckDB can distinguish. `apply` runs an operation as it originally
+ran, and `joined` preserves the effect of the operations that it merges. `parser/determinism.py` and `executor/dml`
+ensure determinism, `log.py` stores the bytes, and the caller manages transactions.
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ VERSION_WITH_DIRECTIVES = 3
 STORE_PREPARED, RUN_PREPARED = "STORE PREPARED", "RUN PREPARED"
 CAPTURED = "CAPTURED"
 MOST_JOINED = 256
-"""How many inserts become one statement at most."""
+"""At most this many inserts are merged into one statement."""
 
 _MOST_MERGED = 2048
 _VECTOR_ROWS = 2048
@@ -60,11 +58,11 @@ _NUMBERS = {name: number for number, name in _FORMATS.items()}
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """A statement. rows: what the relation `ROWS_NAME` holds while it runs.
+    """An `Operation` is a logged statement. While it runs, the relation `ROWS_NAME` holds its `rows`.
 
-    settings: (name, value) of DuckDB's settings that its meaning depends on, where they are not those of `settings.py`.
-    head: of an INSERT whose rows may be written behind those of another one that begins alike, how long its text is
-    before them; 0 for anything else. Parameters in such rows are `?`.
+    `settings` lists the relevant DuckDB settings that differ from those in `settings.py`. For an INSERT that can be
+    merged with others of the same prefix, `head` is the length of the text before its rows, whose parameters must be
+    `?`. Otherwise it is 0.
     """
 
     sql: str
@@ -75,16 +73,16 @@ class Operation:
 
 
 class MissingPartError(OperationalError):
-    """A row of a prepared transaction is gone. Not a LogDamagedError: a replica can copy another node's files."""
+    """A prepared transaction's row is missing. Unlike a LogDamagedError, a base backup can fix this on a replica."""
 
     sqlstate = "XX001"
 
 
 class StoredParts(NamedTuple):
-    """The rows that hold a prepared transaction's operations on one shard.
+    """This identifies the rows that hold a prepared transaction's operations on one shard.
 
-    table: its qualified name. parts: how many rows, numbered from 1. summary: the beginning of one statement for each
-    verb and target, for readers of the WAL that have no shard.
+    `table` is a qualified name, and `parts` counts the rows, which are numbered from 1. `summary` has the start of one
+    statement per verb and target, for WAL readers that have no shard.
     """
 
     table: str
@@ -95,22 +93,22 @@ class StoredParts(NamedTuple):
 
     @classmethod
     def of(cls, directive: Operation) -> StoredParts:
-        """The rows that a directive refers to."""
+        """Return the stored parts that a directive refers to."""
         return cls(*cast("Sequence[Any]", directive.parameters))
 
     def directive(self, name: str) -> Operation:
-        """`STORE_PREPARED` or `RUN_PREPARED` for these rows."""
+        """Return the `STORE_PREPARED` or `RUN_PREPARED` directive for these parts."""
         return Operation(name, list(self))
 
     def inserts(self, bodies: Iterable[bytes]) -> Iterator[Operation]:
-        """The statements that store encoded operations as these rows."""
+        """Yield the statements that store encoded operations as these parts."""
         for part, body in enumerate(bodies, 1):
             row = [self.transaction, part, self.shard, body]
             yield Operation(f"INSERT INTO {self.table} VALUES (?, ?, ?, ?)", row)
             yield padding(self.table, self.transaction)
 
     def read(self, connection: duck.Connection) -> Iterator[tuple[int, bytes]]:
-        """The shard and encoded operations of each row, in order. Raises errors.Error."""
+        """Yield the shard and encoded operations of each part, in order. Raises errors.Error."""
         query = f"SELECT shard, body FROM {self.table} WHERE transaction = ? AND part = ?"
         for part in range(1, self.parts + 1):
             found = duck.rows(connection, query, [self.transaction, part])
@@ -123,7 +121,7 @@ class StoredParts(NamedTuple):
 
 
 def padding(table: str, transaction: str) -> Operation:
-    """Empty rows that put a prepared transaction's next part into another vector.
+    """Return an insert of empty rows that push a prepared transaction's next part into another vector.
 
     DuckDB reads a whole vector from a file to get one value. Adjacent parts of a large load would all be in memory at
     once, and be read again for each part.
@@ -133,9 +131,10 @@ def padding(table: str, transaction: str) -> Operation:
 
 
 def of_commit(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
-    """What a committed transaction executes on one shard. Every replay must use this. Raises LogDamagedError.
+    """Yield the operations that a committed transaction executes on one shard. Every replay must use this.
 
-    earlier, last: the encoded operations of its records for that shard, in order; any may be empty.
+    `earlier` and `last` are the bodies of its records for that shard, in order; any may be empty. Raises
+    LogDamagedError.
     """
     bodies = filter(None, earlier)
     for operation in _committed(bodies, last):
@@ -146,7 +145,7 @@ def of_commit(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
 
 def captured_by(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
-    """As `of_commit`, but only its CAPTURED directives."""
+    """Yield the CAPTURED directives of a commit. The arguments are as in `of_commit`."""
     return (one for one in _committed(filter(None, earlier), last) if one.sql == CAPTURED)
 
 
@@ -159,7 +158,7 @@ def _committed(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
 
 def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Operation]:
-    """The statements that an operation stands for. All earlier ones must have been applied. Raises errors.Error."""
+    """Yield the statements that an operation stands for. Earlier ones must be applied first. Raises errors.Error."""
     if operation.sql == RUN_PREPARED:
         for _, body in StoredParts.of(operation).read(connection):
             yield from joined(decode(body))
@@ -168,7 +167,7 @@ def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Oper
 
 
 def encode(operations: Sequence[Operation]) -> bytes:
-    """The operations as bytes. Raises NotSupportedError for a parameter that DuckDB does not take either."""
+    """Serialize operations. Raises NotSupportedError for a parameter that DuckDB would also reject."""
     version = VERSION
     parts: list[bytes] = []
     for operation in operations:
@@ -194,7 +193,7 @@ def _settings_and_head(settings: Settings, head: int) -> bytes:
 
 
 def decode(data: bytes) -> list[Operation]:
-    """The operations that `encode` made the bytes of. Raises LogDamagedError, also for a later version's."""
+    """Deserialize the output of `encode`. Raises LogDamagedError, also for a later format version."""
     try:
         version, count = _HEAD.unpack_from(data)
         if version not in (VERSION, VERSION_WITH_DIRECTIVES):
@@ -232,9 +231,9 @@ def _decode_one(data: bytes, at: int) -> tuple[Operation, int]:
 
 
 def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
-    """Operations that have the same effect, with as many rows in one statement as may be.
+    """Merge operations into as few equivalent statements as possible.
 
-    Measured: 5000 inserts of one row take 3.4 s one by one, and 0.2 s so.
+    5000 single-row inserts take 3.4 s one by one, and 0.2 s when merged.
     """
     executed = (one for one in operations if one.sql != CAPTURED)
     for are_rows, group in groupby(executed, key=lambda one: is_logged(one.sql)):
@@ -272,10 +271,10 @@ def apply(
     deviating: Settings = (),
     running: Callable[[str, Parameters], AbstractContextManager[str]] = lambda sql, _: nullcontext(sql),
 ) -> None:
-    """Run an operation on a connection of its shard, inside a transaction. Raises errors.Error.
+    """Run an operation on its shard's connection, inside a transaction. Raises errors.Error.
 
-    connection: its settings are those of `settings.settle`, but for those in `deviating`. running: surrounds each
-    statement and gives its text; a shard that may have key maps needs `KeyedWrites.running`.
+    `connection` must have the settings of `settings.settle`, except for `deviating`. The context manager `running`
+    wraps each statement and supplies its text; a shard that may have key maps needs `KeyedWrites.running`.
     """
     for one in expanded(connection, operation):
         with (

@@ -1,6 +1,6 @@
-"""The first rows of a query, for a person in a Python session: as DuckDB's box, and as a table of HTML.
+"""This module previews a query's first rows in Python sessions, as DuckDB's text box or as an HTML table.
 
-Promises: values read as DuckDB prints them, and none is ever taken for HTML.
+Values appear as DuckDB prints them, and are always escaped in HTML.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 PREVIEW_ROWS = 10_000
-"""So many are read; DuckDB's box says of as many that there may be more."""
+"""A preview reads this many rows, at which DuckDB's box notes that there may be more."""
 
 _EDGE_ROWS = 10
 _CELL_CHARACTERS = 200
@@ -29,12 +29,12 @@ _LOST_IN_ARROW = re.compile(
 
 
 def travelling_type(kind: str) -> str:
-    """The type as which values must come for a preview: with texts where Arrow would not bring them back."""
+    """Return the type in which to fetch a column, with VARCHAR wherever Arrow would be lossy."""
     return _LOST_IN_ARROW.sub(lambda part: part[1] or "VARCHAR", kind)
 
 
 class Preview:
-    """Rows that have left their database. columns: with the types that they had there. Raises errors.Error."""
+    """A `Preview` renders exported rows, whose original types are in `columns`. Raises errors.Error."""
 
     def __init__(self, columns: Sequence[Column], rows: pa.Table) -> None:
         self._columns = columns
@@ -45,20 +45,20 @@ class Preview:
         self._rows = duck.from_arrow(self._connection, numbered)
 
     def box(self) -> str:
-        """As a text."""
+        """Return the rows as DuckDB's text box."""
         return duck.guarded(lambda: str(self._typed()))
 
     def show(self, options: Mapping[str, Any]) -> None:
-        """Have DuckDB print it. options: of its method `show`."""
+        """Print the rows with DuckDB's `show`, passing it `options`."""
         duck.guarded(lambda: self._typed().show(**options))
 
     def html(self) -> str:
-        """The rows at both ends, and how many there are."""
+        """Return an HTML table with the first and last rows, and the row count."""
         is_whole = self._count <= 2 * _EDGE_ROWS
         body = self._html_rows(self._count if is_whole else _EDGE_ROWS, 0)
         if not is_whole:
             body += "<tr>" + '<td style="text-align: center">⋮</td>' * len(self._columns) + "</tr>"
-        if not is_whole and self._count < PREVIEW_ROWS:  # Else the last rows that were read are not the last.
+        if not is_whole and self._count < PREVIEW_ROWS:  # Otherwise the result's last rows were not read.
             body += self._html_rows(_EDGE_ROWS, self._count - _EDGE_ROWS)
         head = "".join(
             f'<th style="{_aligned(column)}">{escape(column.name)}<br>'
@@ -74,7 +74,7 @@ class Preview:
         return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
 
     def _values(self) -> list[str]:
-        """Arrow has fewer types: a UUID has come as a text, as has all that `travelling_type` names."""
+        """Return casts to the original types, since UUIDs and the types of `travelling_type` arrive as text."""
         return [f'CAST("{number}" AS {column.type})' for number, column in enumerate(self._columns)]
 
     def _typed(self) -> duck.Relation:

@@ -1,4 +1,4 @@
-"""Values as texts, as DuckDB prints them, for rows of Arrow that have left their database."""
+"""This module formats exported Arrow values as DuckDB prints them."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
 
 
 _ZONE = re.compile(r"timestamp\[\w+, tz=([^\]]+)\]")
-"""In Arrow's types the zone of the session that read the rows; the same in all of them, also inside others."""
+"""This finds the session's time zone in Arrow types. All timestamps have the same one, also when nested."""
 
 
 @cache
 def _instance() -> duck.Connection:
-    """A small DuckDB for all printers: to open one takes longer than to print a screen."""
+    """Return the small instance that all printers share. Opening one takes longer than printing a screen."""
     connection = duck.guarded(
         lambda: _duckdb.connect(":memory:", config={"threads": 1, "arrow_large_buffer_size": True})
     )
@@ -36,7 +36,7 @@ os.register_at_fork(after_in_child=_instance.cache_clear)
 
 
 def connection_for(schema: pa.Schema) -> duck.Connection:
-    """A connection without tables, which prints moments in the zone that rows of this schema were read in."""
+    """Return a connection without tables, set to the time zone of the schema's timestamps."""
     connection = _instance().cursor()
     if zone := _ZONE.search(str(schema.types)):
         duck.execute(connection, f"SET TimeZone = {quote_string(zone[1])}")
@@ -44,9 +44,9 @@ def connection_for(schema: pa.Schema) -> duck.Connection:
 
 
 class Printer:
-    """Makes texts of values. Used by one thread at a time.
+    """A `Printer` converts values to text. Only one thread may use it at a time.
 
-    expressions: what makes the text of each column, with `{}` for the column.
+    `expressions` holds the SQL that formats each column, with `{}` for the column.
     """
 
     def __init__(self, expressions: Sequence[str]) -> None:
@@ -58,9 +58,9 @@ class Printer:
         return _instance().cursor()
 
     def printed(self, rows: pa.RecordBatch, only: Sequence[int] | None = None) -> list[pa.Array]:
-        """Each column as an array of large strings, null where it is NULL. Raises errors.Error.
+        """Return each column as an array of large strings, preserving NULLs. Raises errors.Error.
 
-        only: the places of the columns that are wanted, if not all are.
+        `only` selects columns by index.
         """
         import pyarrow as pa
 

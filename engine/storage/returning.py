@@ -1,9 +1,10 @@
-"""What a change gives back by RETURNING: as Python's values or, where those are not exact, as Arrow.
+"""This module fetches the rows of RETURNING as Python values or, where these would be lossy, as Arrow.
 
-Python has no months of intervals, no nanoseconds and no infinite moments. DuckDB keeps what a change has returned, so
-it can leave as the rows of a query do.
-Promises: the change runs once. Nothing of Arrow is imported until somebody wants it.
-Leaves to others: the rows of several shards in one result (`executor/dml/returning_order.py`).
+Python lacks interval months, nanoseconds and infinite timestamps. DuckDB materializes the returned rows, so they can be
+exported like a query's.
+
+The statement runs only once, and Arrow is imported only if needed. `executor/dml/returning_order.py` merges the rows of
+several shards.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 WantsExact = Callable[[Sequence[Column]], bool | Sequence[str]]
-"""Whether rows of these columns shall come as Arrow, and as which types: `gateway/results/query_start.py` has it."""
+"""This callback decides whether to fetch as Arrow, and in which types. See `gateway/results/query_start.py`."""
 
 _BATCH_ROWS = 16_384
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
@@ -29,14 +30,14 @@ _MOMENT = regex(
     rf"{_QUOTED}|\b(?:INTERVAL|DATE|TIME_NS|TIMESTAMPTZ_NS|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?)(?=[\[,)]|$)"
 )
 INEXACT = re.compile(r"\b(?:INTERVAL|DATE|TIME|TIMESTAMP|UNION|VARIANT)")
-"""Types of which Python has not all values."""
+"""Python cannot represent all values of these types."""
 
 
 class Texts:
-    """Wants Python's values, but for moments and intervals: these come as the texts that DuckDB prints."""
+    """This policy requests Python values, but dates, timestamps and intervals as DuckDB's text."""
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
-        """As which types columns come, `""` for their own; False if all do."""
+        """Return the type to cast each column to, with `""` for none, or False if no column needs a cast."""
         changed = [_MOMENT.sub(lambda part: part[1] or "VARCHAR", column.type) for column in columns]
         types = ["" if kind == column.type else kind for kind, column in zip(changed, columns, strict=True)]
         return types if any(types) else False
@@ -46,21 +47,21 @@ texts = Texts()
 
 
 def as_arrow(_: Sequence[Column]) -> bool:
-    """Wants rows as Arrow, whatever their types: they are to go back into DuckDB."""
+    """Request Arrow for all types, because the rows will go back into DuckDB."""
     return True
 
 
 class Kept:
-    """Rows as Arrow. One of them is passed on as a row of three: this, its number, and the value of its last column.
+    """This holds returned rows as Arrow. Each is passed on as a triple: this object, its index and its last value.
 
-    The last column may be a mark that tells where the row belongs.
+    The last column may be a marker that gives the row's position.
     """
 
     def __init__(self, table: pa.Table) -> None:
         self.table = table
 
     def rows(self, has_mark: bool) -> list[Row]:
-        """All of them, in order. has_mark: whether the value of the last column may be needed."""
+        """Return the triples in order. The last column is read only with `has_mark`."""
         marks: Iterable[Any] = self.table.column(-1).to_pylist() if has_mark else repeat(None)
         return [(self, at, mark) for at, mark in zip(range(self.table.num_rows), marks, strict=False)]
 
@@ -72,9 +73,9 @@ def run_returning(
     wants: WantsExact | None,
     parsed: duck.Statement | None = None,
 ) -> tuple[tuple[Column, ...], list[Row]]:
-    """Run a change with RETURNING: its columns and rows, those of a `Kept` where they are wanted exactly.
+    """Run DML with RETURNING, and return its columns and rows. Exact rows are triples of `Kept`.
 
-    wants: None for Python's values. parsed: as in `duck.execute`. Raises errors.Error.
+    `wants` is None for Python values, and `parsed` is as in `duck.execute`. Raises errors.Error.
     """
     if wants is None:
         duck.execute(connection, sql, parameters, parsed)
@@ -88,7 +89,7 @@ def run_returning(
         relation = duck.cast_columns(relation, types, sql)
     if isinstance(wants, Texts):
         return columns, duck.guarded(relation.fetchall, sql)
-    is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # An `Always` says so.
+    is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # `Always` has this attribute.
     reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=is_exact)
     table = duck.guarded(reader.read_all, sql)
     return columns, Kept(table).rows(has_mark=columns[-1].type == "UBIGINT")

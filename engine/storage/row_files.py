@@ -1,7 +1,7 @@
-"""Rows that wait as files of Arrow in a directory, which several threads and processes may fill and read at once.
+"""This module spools rows to Arrow files, which several threads and processes may add and read concurrently.
 
-Promises: a file whose name was given out is whole. Nothing is synced: the files are worthless after a crash.
-Leaves to others: making and removing the directory.
+A file is complete once its name is returned. Nothing is fsynced, because the files are useless after a crash. The
+caller creates and removes the directory.
 """
 
 from __future__ import annotations
@@ -23,12 +23,12 @@ _NAME = re.compile(r"[0-9a-f]{32}")
 
 @dataclass(frozen=True, slots=True)
 class RowFiles:
-    """Those of one directory."""
+    """This class manages the row files in one directory."""
 
     directory: Path
 
     def add(self, schema: pa.Schema, batches: Iterable[pa.RecordBatch]) -> tuple[str, int]:
-        """Write one more file: its name, and how many rows it has. Raises errors.Error, and what `batches` do."""
+        """Write a new file, and return its name and row count. Raises errors.Error, and whatever `batches` raises."""
         name, count = secrets.token_hex(16), 0
         path = self.directory / name
         try:
@@ -43,12 +43,12 @@ class RowFiles:
         return name, count
 
     def schema(self, name: str) -> pa.Schema:
-        """That of a file. Raises OperationalError."""
+        """Return the schema of a file. Raises OperationalError."""
         with self._open(name) as file:
             return pa.ipc.open_stream(file).schema
 
     def batches(self, name: str) -> Iterator[pa.RecordBatch]:
-        """The rows of a file, which is opened when the first are asked for. Raises OperationalError."""
+        """Yield the batches of a file, which is opened lazily. Raises OperationalError."""
         with self._open(name) as file:
             try:
                 yield from pa.ipc.open_stream(file)
@@ -67,7 +67,7 @@ class RowFiles:
 
 
 class _Writer:
-    """Tells what goes wrong with the file from what the source of its rows raises, which may be an OSError, too."""
+    """This writer translates the file's errors, to distinguish them from an OSError of the row source."""
 
     def __init__(self, path: Path, schema: pa.Schema) -> None:
         try:
@@ -97,7 +97,7 @@ class _Writer:
 
 
 def closed() -> OperationalError:
-    """That partitions, or a sink, are asked for which are not there."""
+    """Return the error for partitions or a sink that do not exist."""
     return OperationalError(
         "the requested partitions or sink do not exist for this user on this node",
         sqlstate="55000",

@@ -1,11 +1,11 @@
-"""Inserts, updates and deletes of single rows by primary key: their net effect, and their form in the WAL.
+"""This module computes the net effect of single-row writes by primary key, and their form in the WAL.
 
 In the WAL they are ordinary SQL, which every release can replay one statement at a time:
 
     UPDATE "main"."t" /*row 1*/ SET "v" = ?::INTEGER WHERE "k" = ?::BIGINT
 
-The comment gives the number of key columns. It promises that an inserted key is new, that any other exists, and that no
-constraint relates two rows, so that `add_logged` can merge many such statements into a few.
+The comment gives the number of key columns. It guarantees that an inserted key is new, that any other exists, and that
+no constraint relates two rows, so that `add_logged` can merge many such statements into a few.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Any
 from ..lazy import dataclass, regex
 
 Field = tuple[str, str]
-"""The quoted name and the type of a column."""
+"""A field is the quoted name and the type of a column."""
 Key = tuple[Any, ...]
 Values = Mapping[Field, Any]
 
@@ -31,18 +31,18 @@ _NAME_OR_TYPE = regex(rf"({_QUOTED})|\?::(\w+(?:\(\d+,\d+\))?)")
 
 @dataclass(frozen=True, slots=True)
 class RowFilter:
-    """The rows of a table that a query may read: those that have one of the values in each of these columns."""
+    """A query with this filter reads only rows that have one of the `values` in each listed column."""
 
     table: tuple[str, str]
     values: Mapping[Field, Set[Any]]
 
 
 Filters = Sequence[RowFilter] | None
-"""All rows that a query may read; None for any."""
+"""These filters cover all rows that a query may read. None means any row."""
 
 
 class RowWrites:
-    """The net effect of writes to one table. key: its primary key; empty if it has none, and is only appended to."""
+    """This is the net effect of writes to one table. Without a primary `key`, only inserts are possible."""
 
     __slots__ = ("_deleted", "_inserted", "_updated", "key")
 
@@ -54,15 +54,15 @@ class RowWrites:
 
     @property
     def has_inserts(self) -> bool:
-        """Whether the writes add a row."""
+        """Return whether the writes add a row."""
         return bool(self._inserted)
 
     def insert(self, key: Hashable, values: Values) -> None:
-        """values: begin with those of the key."""
+        """Record an insert. `values` must begin with the key columns."""
         self._inserted[key or object()] = values
 
     def update(self, key: Key, values: Values) -> None:
-        """values: only those that change. Python could not hold all others without loss."""
+        """Record an update of only the changed columns, since Python may not hold the others losslessly."""
         if key in self._inserted:
             self._inserted[key] = {**self._inserted[key], **values}
         else:
@@ -82,7 +82,7 @@ class RowWrites:
             self.update(key, values)
 
     def logged(self, table: str) -> Iterator[tuple[str, list[Any], int]]:
-        """The statements for the WAL, each with its parameters and `Operation.head`. table: with its schema."""
+        """Yield the WAL statements with their parameters and `Operation.head`. `table` includes the schema."""
         table = f"{table} /*row {len(self.key)}*/"
         for key in self._deleted:
             yield _by_key(table, self.key, ()), _bindable(key), 0
@@ -93,12 +93,12 @@ class RowWrites:
             yield head + ", ".join([row] * len(rows)), _bindable(chain.from_iterable(rows)), len(head)
 
     def batches(self, table: str) -> Iterator[tuple[str, list[Any]]]:
-        """As few statements as possible that have the same effect, with their parameters."""
+        """Yield as few equivalent statements as possible, with their parameters."""
         changes: dict[tuple[Field, ...], list[Sequence[Any]]] = {}
         for key, values in self.changes().items():
             changes.setdefault(tuple(values), []).append((*values.values(), *key))
         for fields, rows in changes.items():
-            if len(rows) == 1:  # DuckDB plans no join for it.
+            if len(rows) == 1:  # A single row needs no join.
                 yield _by_key(table, self.key, fields), _bindable(rows[0])
             else:
                 yield _by_keys(table, self.key, fields), _columns(rows)
@@ -119,7 +119,7 @@ class RowWrites:
 
 
 def batch_insert(table: str, fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[str, list[Any]]:
-    """One INSERT for some rows, at least one, and its parameters."""
+    """Return one INSERT for one or more rows, and its parameters."""
     return f"INSERT INTO {table} ({_names(fields)}) {_unnested(fields)}", _columns(rows)
 
 
@@ -129,12 +129,12 @@ def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[
 
 
 def is_logged(sql: str) -> bool:
-    """Whether a statement of the WAL came from `RowWrites.logged`."""
+    """Return whether a WAL statement came from `RowWrites.logged`."""
     return _HEAD.match(sql) is not None
 
 
 def unmarked(sql: str) -> str:
-    """Any other statement as the WAL may have it, with the same length: a user could imitate the comment."""
+    """Blank out the marker comment in a user's statement that imitates it, preserving the length."""
     head = _HEAD.match(sql)
     return sql if head is None else sql[: head.end(2)].ljust(head.end()) + sql[head.end() :]
 
@@ -155,7 +155,7 @@ def add_logged(tables: dict[str, RowWrites], sql: str, parameters: Sequence[Any]
 
 @lru_cache(256)
 def _parsed(sql: str) -> tuple[str, str, tuple[Field, ...], tuple[Field, ...]]:
-    """The verb, the table, its key, and the columns that are written."""
+    """Return the verb, the table, its key and the written columns of a logged statement."""
     _, verb, table, count, rest = _HEAD.split(sql, maxsplit=1)
     names, types = zip(*_NAME_OR_TYPE.findall(rest), strict=True)
     fields = tuple(zip(filter(None, names), filter(None, types), strict=False))
@@ -166,7 +166,7 @@ def _parsed(sql: str) -> tuple[str, str, tuple[Field, ...], tuple[Field, ...]]:
 
 @lru_cache(1024)
 def _insert(table: str, fields: tuple[Field, ...]) -> tuple[str, str]:
-    """An INSERT up to its rows, and one row."""
+    """Return the prefix of an INSERT, and the placeholders for one row."""
     return (
         f"INSERT INTO {table} ({_names(fields)}) VALUES ",
         f"({', '.join(f'?::{kind}' for _, kind in fields)})",
@@ -175,14 +175,14 @@ def _insert(table: str, fields: tuple[Field, ...]) -> tuple[str, str]:
 
 @lru_cache(1024)
 def _by_key(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
-    """An UPDATE of these columns in one row; without columns, a DELETE."""
+    """Return an UPDATE of `fields` in one row, or a DELETE if there are no fields."""
     assigned, matched = ([f"{name} = ?::{kind}" for name, kind in some] for some in (fields, key))
     change = f"UPDATE {table} SET {', '.join(assigned)}" if fields else f"DELETE FROM {table}"
     return f"{change} WHERE {' AND '.join(matched)}"
 
 
 def _by_keys(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
-    """As `_by_key`, with a list for each parameter."""
+    """Return the multi-row form of `_by_key`, which takes a list for each parameter."""
     assigned = ", ".join(f"{name} = {_SOURCE}.{name}" for name, _ in fields)
     matched = " AND ".join(f"target.{name} = {_SOURCE}.{name}" for name, _ in key)
     change = (
@@ -204,5 +204,5 @@ def _columns(rows: Sequence[Sequence[Any]]) -> list[Any]:
 
 
 def _bindable(values: Iterable[Any]) -> list[Any]:
-    """With decimals as texts: DuckDB may bind a list of them as doubles."""
+    """Convert decimals to strings, because DuckDB may bind a list of them as doubles."""
     return [f"{one:f}" if type(one) is Decimal else one for one in values]

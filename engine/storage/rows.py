@@ -1,10 +1,10 @@
-"""Rows as bytes: what a statement in a log is fed with, beside its parameters.
+"""This module serializes the input rows of logged statements.
 
-Arrow for types that it carries; a small DuckDB file for those that it changes. Few rows are written as they are, more
-are compressed by LZ4.
-Promises: every value of every type comes back as it was. Rows are cut into chunks of about `CHUNK_BYTES`, so that
-neither writing nor reading a log needs memory for all rows of a large change.
-Leaves to others: what is done with the rows (`operations.py`).
+Rows are stored as Arrow, or as a small DuckDB file if Arrow would alter their types. Arrow streams are compressed with
+LZ4 unless they are small.
+
+Every value of every type round-trips. Rows are split into chunks of about `CHUNK_BYTES`, so that neither writing nor
+replaying a large write needs all its rows in memory. `operations.py` uses the rows.
 """
 
 from __future__ import annotations
@@ -28,16 +28,16 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 Piece: TypeAlias = "bytes | memoryview | pa.Buffer"
-"""A part of an Arrow stream, or a whole one."""
+"""A piece is all or part of an Arrow stream."""
 
 HANDED_IN = "rows handed in"
-"""What a statement calls rows that come with it, not from a table; nobody has a table of this name by chance."""
+"""A statement reads the rows passed with it under this name, which no table will have by accident."""
 
 ROWS_NAME = "__duckraft_source"
-"""The relation that holds an operation's rows while its statement runs."""
+"""This relation holds an operation's rows while its statement runs."""
 
 CHUNK_BYTES = 8 << 20
-"""About how many bytes of rows, before they are compressed, one operation carries."""
+"""One operation carries about this many bytes of rows, before compression."""
 
 _COMPRESSED_FROM_BYTES = 4096
 _BATCH_ROWS = 16_384
@@ -52,14 +52,14 @@ _CHANGED_BY_ARROW = regex(r"\b(?:ENUM|TUPLE|UNION)\(|\b(?:AGGREGATE_STATE|VARIAN
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """Some rows. format: "arrow", an Arrow IPC stream, or "duckdb", a DuckDB file with table `r`, zlib over it."""
+    """These are serialized rows: an Arrow IPC stream, or a zlib-compressed DuckDB file with the table `r`."""
 
     format: Literal["arrow", "duckdb"]
     data: bytes
 
 
 def arrow_carries(types: Iterable[str]) -> bool:
-    """Whether Arrow brings values of all these types back as they were. A column of an ENUM arrives as VARCHAR."""
+    """Return whether all these types round-trip through Arrow. A plain ENUM column does, as VARCHAR."""
     return not any(
         _CHANGED_BY_ARROW.search(_QUOTED.sub("", kind)) and not _ENUM_COLUMN.fullmatch(kind) for kind in types
     )
@@ -68,11 +68,11 @@ def arrow_carries(types: Iterable[str]) -> bool:
 def rows_of(
     connection: duck.Connection, query: str, types: Sequence[str], *, whole: bool = False
 ) -> Iterator[Rows]:
-    """The rows of a query in chunks, in order; none if it has no rows.
+    """Yield the rows of a query as serialized chunks, in order, or with `whole` as a single chunk.
 
-    connection: not in the middle of a result. types: of the query's columns. whole: all in one chunk, whatever its
-    size. Raises errors.Error, NotSupportedError where a type needs a file, and the query what only the connection's
-    open transaction sees.
+    `connection` must have no open result, and `types` are the query's column types. An empty result yields nothing.
+    Raises errors.Error, or NotSupportedError if a type needs a file and the query reads objects that only the open
+    transaction sees.
     """
     if arrow_carries(types):
         yield from map(arrow_rows, chunked(arrow_batches(connection, query, types), whole=whole))
@@ -106,13 +106,13 @@ def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterat
 
 
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
-    """Some batches of one schema, at least one."""
+    """Serialize one or more batches of the same schema."""
     compresses = compresses and sum(batch.nbytes for batch in batches) >= _COMPRESSED_FROM_BYTES
     return Rows("arrow", b"".join(stream_pieces(batches, compresses=compresses)))
 
 
 def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False) -> list[Piece]:
-    """Batches of one schema, at least one, as the pieces of an Arrow stream. Uncompressed, they are not copied."""
+    """Return one or more batches as the pieces of an Arrow stream. Uncompressed buffers are not copied."""
     import pyarrow as pa
 
     options = pa.ipc.IpcWriteOptions(compression="lz4" if compresses else None)
@@ -124,21 +124,21 @@ def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False
 
 
 class _Written(list[Piece]):
-    """A file that keeps the buffers it is given. Arrow's own would copy them, and again whenever it grows."""
+    """This file-like sink retains its buffers. Arrow's own would copy them, and again whenever it grows."""
 
     closed = False
     write = list.append
 
 
 def empty_batch(schema: pa.Schema) -> pa.RecordBatch:
-    """A batch without rows. `from_pylist` cannot make one where an extension type is nested."""
+    """Return a batch without rows. `from_pylist` cannot create one with a nested extension type."""
     import pyarrow as pa
 
     return pa.RecordBatch.from_arrays([pa.nulls(0, field.type) for field in schema], schema=schema)
 
 
 def compact(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """The batch without views in its columns: a view takes the buffers of all rows along that it was cut from."""
+    """Convert view columns to plain ones, because a sliced view retains the buffers of all original rows."""
     import pyarrow as pa
     import pyarrow.types as kinds
 
@@ -154,7 +154,7 @@ def compact(batch: pa.RecordBatch) -> pa.RecordBatch:
 
 
 def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """As `compact`, but types that only a field tells stay what they are."""
+    """Convert view columns as `compact` does, but preserve types that exist only in field metadata."""
     import pyarrow as pa
 
     if not any(kind in (pa.string_view(), pa.binary_view()) for kind in batch.schema.types):
@@ -165,12 +165,12 @@ def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
 
 
 def packed(batch: pa.RecordBatch) -> bytes:
-    """A batch with its schema and the dictionaries of its enums, as an Arrow stream that is not compressed."""
+    """Serialize a batch, with its schema and enum dictionaries, as an uncompressed Arrow stream."""
     return b"".join(stream_pieces([batch]))
 
 
 def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
-    """What `packed` was called on."""
+    """Yield the batches of a stream from `packed`."""
     import pyarrow as pa
 
     with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
@@ -178,7 +178,7 @@ def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
 
 
 def coalesced(batches: Iterable[pa.RecordBatch], most_rows: int, most_bytes: int) -> Iterator[pa.RecordBatch]:
-    """Batches of one schema, joined until they have about so many rows or bytes. None of them is empty."""
+    """Merge batches of one schema up to about `most_rows` or `most_bytes`. No empty batch is yielded."""
     waiting: list[pa.RecordBatch] = []
     rows = size_bytes = 0
     for batch in batches:
@@ -197,7 +197,7 @@ def coalesced(batches: Iterable[pa.RecordBatch], most_rows: int, most_bytes: int
 
 
 def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
-    """Some batches as one. They are taken out of the list, so that their memory is free while that is at work."""
+    """Concatenate the batches and clear the list, so that their memory is freed while the result is in use."""
     import pyarrow as pa
 
     whole = pa.concat_batches(waiting) if len(waiting) > 1 else waiting[0]
@@ -206,7 +206,7 @@ def _joined(waiting: list[pa.RecordBatch]) -> pa.RecordBatch:
 
 
 def parts(batch: pa.RecordBatch, most_bytes: int = 0) -> Iterator[pa.RecordBatch]:
-    """The batch in slices that are small enough for a chunk, or of about `most_bytes`."""
+    """Yield slices of a batch of about `most_bytes`, which defaults to the chunk size."""
     count = min(batch.num_rows, -(-batch.nbytes // (most_bytes or CHUNK_BYTES)))
     if count <= 1:
         yield batch
@@ -231,11 +231,11 @@ def portions(batches: Iterable[pa.RecordBatch], most_bytes: int) -> Iterator[Ite
 
 
 def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[Rows]:
-    """The rows of a query as DuckDB files, `_BATCH_ROWS` in each unless they go into one."""
+    """Yield a query's rows as DuckDB files of `_BATCH_ROWS` each, or with `whole` as one file."""
     numbered = f"memory.duckraft.{quote_identifier(f'rows {uuid4().hex}')}"
     duck.execute(connection, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")
     try:
-        # As one column, beside which no other can take the name `rowid` away from DuckDB's numbers.
+        # Pack each row into one column, so that no user column can shadow `rowid`.
         one = "system.main.struct_pack(*COLUMNS(*)) AS one"  # `SELECT t FROM t` would call a macro of this name.
         duck.execute(connection, f"CREATE TABLE {numbered} AS SELECT {one} FROM ({query})")
     except ProgrammingError as error:
@@ -261,7 +261,7 @@ def _files_of(connection: duck.Connection, query: str, whole: bool) -> Iterator[
 
 
 class _Rereadable:
-    """An Arrow stream that each statement reads from its start, and decompresses as it goes."""
+    """Each statement reads this Arrow stream from its start, decompressing it incrementally."""
 
     def __init__(self, data: bytes) -> None:
         import pyarrow as pa
@@ -278,10 +278,7 @@ class _Rereadable:
 
 @contextmanager
 def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
-    """While the block runs, `ROWS_NAME` means these rows on the connection.
-
-    Raises LogDamagedError.
-    """
+    """Expose the rows as `ROWS_NAME` on a connection inside the block. Raises LogDamagedError."""
     if rows.format == "arrow":
         import pyarrow as pa
 
@@ -291,14 +288,14 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
             raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
         duck.register(connection, ROWS_NAME, source)
         yield
-        # Where the statement failed, the end of its transaction takes the registration away.
+        # If the statement fails, the rollback removes the registration.
         duck.guarded(lambda: connection.unregister(ROWS_NAME))
         return
     try:
         data = zlib.decompress(rows.data)
     except zlib.error as error:
         raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
-    # A file that is attached beside a transaction is seen inside it, and held until its end.
+    # A file attached by another connection is visible in the transaction, which holds it until it ends.
     beside = connection.cursor()
     try:
         with _scratch_file(beside) as path:
@@ -323,7 +320,7 @@ def _attached(connection: duck.Connection, path: Path, option: str) -> Iterator[
 
 @contextmanager
 def _scratch_file(connection: duck.Connection) -> Iterator[Path]:
-    """The path of a new file where DuckDB may write, removed in the end."""
+    """Yield a temporary path that DuckDB may write to, and remove the file afterwards."""
     scratch = Path(duck.rows(connection, "SELECT system.main.current_setting('temp_directory')")[0][0] or "")
     parent = scratch if scratch.name and scratch.is_dir() else Path(tempfile.gettempdir())
     path = parent / f"duckraft-rows-{uuid4().hex}.duckdb"

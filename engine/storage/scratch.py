@@ -1,9 +1,8 @@
-"""A directory for each database, for what does not fit into memory: DuckDB's, and the rows of open results.
+"""This module manages a database's spill directory, which DuckDB and open results use.
 
-Promises: it lies in the data directory or, for a database in memory, where the system keeps temporary files; nobody
-else can read it. It is gone when the database closes; what a crash left there is removed when this database, or
-another one in memory, opens next.
-Leaves to others: how large it may grow (DuckDB's setting `max_temp_directory_size`).
+It is inside the data directory or, for an in-memory database, the system's temporary directory. Only its owner can read
+it. It is removed on close. Leftovers of a crash are removed when the same database, or any in-memory one, is next
+opened. DuckDB's `max_temp_directory_size` limits its size.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ _PREFIX = "duckraft-scratch-"
 
 
 class Scratch:
-    """The directory `path`, until `close`. lock: a descriptor that says that it is in use; None if nobody else asks."""
+    """This object owns the directory `path` until `close`. The descriptor `lock`, if needed, marks it as in use."""
 
     def __init__(self, path: Path, lock: int | None) -> None:
         self.path = path
@@ -30,7 +29,7 @@ class Scratch:
 
     @classmethod
     def open(cls, directory: DataDirectory | None) -> Scratch:
-        """That of a data directory, or a new one for a database in memory. Raises OperationalError."""
+        """Create the spill directory of a data directory, or of an in-memory database. Raises OperationalError."""
         try:
             if directory is None:
                 return cls._in_system()
@@ -47,7 +46,7 @@ class Scratch:
         _sweep(Path(tempfile.gettempdir()))
         while True:
             path = Path(tempfile.mkdtemp(prefix=_PREFIX))
-            # Before it is locked, another process that sweeps may take it for one that was left.
+            # Until the directory is locked, another process may sweep it away as a leftover.
             with suppress(FileNotFoundError):
                 lock = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
                 fcntl.flock(lock, fcntl.LOCK_EX)
@@ -56,7 +55,7 @@ class Scratch:
                 os.close(lock)
 
     def close(self) -> None:
-        """Remove it. Closing twice is fine."""
+        """Remove the directory. Closing twice is harmless."""
         shutil.rmtree(self.path, ignore_errors=True)
         self._unlock()
 
@@ -67,7 +66,7 @@ class Scratch:
 
 
 def _sweep(parent: Path) -> None:
-    """Remove what our own processes have left that died."""
+    """Remove the directories that this user's dead processes have left."""
     for path in parent.glob(f"{_PREFIX}*"):
         with suppress(OSError):
             descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)

@@ -1,7 +1,7 @@
-"""Settings of DuckDB that decide on what a statement means, and so on whether it gives the same when it runs again.
+"""This module pins the DuckDB settings that affect a statement's meaning, so that replay gives the same result.
 
-Promises: a connection on which `settle` was called has the values of `SETTLED`, wherever and whenever it was opened.
-Leaves to others: which statements depend on them (`parser/determinism.py`).
+After `settle`, a connection has the baseline values in `SETTLED`, wherever and whenever it was opened.
+`parser/determinism.py` decides which statements depend on them.
 """
 
 from __future__ import annotations
@@ -32,15 +32,15 @@ SETTLED = {
     "lambda_syntax": "DEFAULT",
     "dialect_compatibility_mode": "NONE",
 }
-"""The values that operations without settings of their own are run with."""
+"""Operations without settings of their own run with these baseline values."""
 
 _TIME = frozenset({"TimeZone", "Calendar"})
 _SYNONYMS = {"Etc/UTC": "UTC", "ASCENDING": "ASC"}
 _OUR_OWN = re.compile(r"arrow|progress_bar|profil|_known_extensions|^search_path$|^schema$")
-"""Settings that duckraft sets on a connection as a statement needs them."""
+"""duckraft changes these settings on a connection as each statement requires."""
 
 Settings = tuple[tuple[str, str], ...]
-"""(name, value) of some of DuckDB's settings, as texts."""
+"""Settings are (name, value) pairs of strings."""
 
 
 def settle(connection: duck.Connection) -> None:
@@ -49,7 +49,7 @@ def settle(connection: duck.Connection) -> None:
 
 
 def deviating(connection: duck.Connection) -> Settings:
-    """Those settings of a connection that are not as in `SETTLED`. It asks DuckDB: 0.4 ms. Raises errors.Error."""
+    """Return a connection's settings that differ from `SETTLED`. This takes 0.4 ms. Raises errors.Error."""
     listed = ", ".join(
         f"CAST(system.main.current_setting({quote_string(name)}) AS VARCHAR)" for name in SETTLED
     )
@@ -62,8 +62,8 @@ def deviating(connection: duck.Connection) -> Settings:
 
 
 def digest(connection: duck.Connection) -> str:
-    """A text that two connections share only if a query means the same on both. Raises errors.Error."""
-    import hashlib  # Late: OpenSSL comes with it.
+    """Return a hash that two connections share only if a query means the same on both. Raises errors.Error."""
+    import hashlib  # Imported lazily: it loads OpenSSL.
 
     listed = duck.rows(connection, "SELECT name, value FROM system.main.duckdb_settings() ORDER BY name ASC")
     values = [pair for pair in listed if _OUR_OWN.search(pair[0]) is None]
@@ -71,20 +71,20 @@ def digest(connection: duck.Connection) -> str:
 
 
 def without_time(settings: Settings) -> Settings:
-    """The settings that matter to a statement in which no time with a time zone occurs."""
+    """Drop the time zone and calendar, for a statement that uses no type with a time zone."""
     return tuple((name, value) for name, value in settings if name not in _TIME)
 
 
 def for_tables(settings: Settings) -> Settings:
-    """Those that may hold in a CREATE TABLE: every connection binds its constraints again, if only to list them."""
+    """Return the settings allowed in CREATE TABLE, whose constraints every connection must be able to rebind."""
     return tuple((name, value) for name, value in settings if name != "old_implicit_casting")
 
 
 @contextmanager
 def in_force(connection: duck.Connection, settings: Settings, before: Settings = ()) -> Iterator[None]:
-    """While the block runs, a connection has the values of `SETTLED` but for these. before: those it deviates by.
+    """Apply `settings` on top of `SETTLED` inside the block. `before` holds the connection's own deviations.
 
-    If it raises they stay, because DuckDB changes none in a transaction that failed: the caller sets them again.
+    If the block raises, the caller must restore them, because DuckDB cannot change settings in a failed transaction.
     """
     if settings in (before, without_time(before)):
         yield
@@ -108,7 +108,7 @@ def set_deviating(connection: duck.Connection, settings: Settings, before: Setti
 
 
 def give_back(connection: duck.Connection, before: Settings) -> None:
-    """Behind the end of a transaction that has failed while `in_force`: set again what the connection deviated by."""
+    """Restore a connection's deviations after rolling back a transaction that failed inside `in_force`."""
     _set(connection, before)
 
 

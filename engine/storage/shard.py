@@ -1,11 +1,10 @@
-"""One shard: a DuckDB file attached to the node's instance.
+"""This module creates and attaches shards. A shard is a DuckDB file attached to the node's instance.
 
-DuckDB writes no log of its own for it: what is committed is in the WAL (`log.py`), and comes into the file with
-a checkpoint. The file says which entry of the log it has come to.
+DuckDB's own WAL is disabled. Commits go to duckraft's WAL (`log.py`), and reach the file at a checkpoint. The file
+records the last WAL entry that it contains.
 
-Promises: a shard file says whose it is (the database's identifier and the shard's number), and a file that says
-something else, or nothing, is refused and never written. Attaching never creates a file unless told to.
-Leaves to others: which tables a shard holds (`catalog`), the lock on the directory (`directory.py`).
+A shard file also records its database ID and shard number. If these are wrong or missing, the file is rejected and
+never written. Only `create` creates a file. `catalog` knows a shard's tables, and `directory.py` locks the directory.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from .checkpoint_mark import is_checkpoint_mark
 from .error_monitor import OUT_OF_MEMORY
 
 PREFIX = "duckraft_"
-"""How the names begin under which shards are attached."""
+"""Shards are attached under names with this prefix."""
 REFERENCE_ALIAS = f"{PREFIX}ref"
 
 _WRITE_WAIT_S = 5.0
@@ -29,25 +28,25 @@ _WRITE_AGAIN_S = 0.01
 
 
 def alias(number: int) -> str:
-    """The database name under which shard `number` is attached; −1 is the reference shard."""
+    """Return the database name under which a shard is attached. The reference shard is −1."""
     return REFERENCE_ALIAS if number < 0 else f"{PREFIX}s{number}"
 
 
 def number_of(name: str) -> int | None:
-    """The number of the shard that is attached under this name; None if none is."""
+    """Return the shard number for an attached database name, or None if it is not a shard's."""
     number = name.removeprefix(f"{PREFIX}s")
     return -1 if name == REFERENCE_ALIAS else int(number) if number != name and number.isdecimal() else None
 
 
 def qualified(number: int, schema: str, name: str) -> str:
-    """The full, quoted name of a table on a shard."""
+    """Return the fully qualified, quoted name of a table on a shard."""
     return f"{alias(number)}.{quote_identifier(schema)}.{quote_identifier(name)}"
 
 
 def create(connection: duck.Connection, number: int, path: Path | None, database_id: str) -> None:
-    """Attach a new shard and mark it as ours. path: its file, which must not exist; None keeps it in memory."""
+    """Create and attach a shard, replacing any leftover file at `path`. None keeps the shard in memory."""
     if path is not None and path.exists():
-        # A crash between making the file and naming it in the catalog leaves one behind that no row was ever put in.
+        # A crash between creating the file and adding it to the catalog leaves a file without rows.
         _remove(path)
         _remove(_wal_of(path))
     target = ":memory:" if path is None else str(path)
@@ -62,10 +61,10 @@ def create(connection: duck.Connection, number: int, path: Path | None, database
 
 
 def _write(connection: duck.Connection, number: int) -> None:
-    """Bring a new shard into its file. Raises errors.Error.
+    """Checkpoint a new shard, retrying on conflicts. Raises errors.Error.
 
-    A statement about DuckDB's catalog (`duckdb_tables()`) is for a moment a transaction in every database that is
-    attached, and DuckDB writes none meanwhile.
+    A catalog query such as `duckdb_tables()` briefly opens a transaction in every attached database, which blocks
+    checkpoints.
     """
     ends_at = time.monotonic() + _WRITE_WAIT_S
     while True:
@@ -80,14 +79,14 @@ def _write(connection: duck.Connection, number: int) -> None:
 
 
 def _options(path: Path | None) -> str:
-    """How a shard's file is attached: its log is ours, DuckDB writes none. An older format is upgraded."""
+    """Return the ATTACH options, which disable DuckDB's WAL and upgrade an older storage format."""
     if path is None:
         return ""
     return f" (RECOVERY_MODE 'no_wal_writes', STORAGE_VERSION '{duck.STORAGE_VERSION}')"
 
 
 def last_applied(connection: duck.Connection, number: int) -> int:
-    """The sequence of the last entry of the shard's log that is in its file; 0 for none. Raises errors.Error."""
+    """Return the sequence of the last WAL entry in a shard's file, or 0. Raises errors.Error."""
     found: int = duck.rows(
         connection, f"SELECT coalesce(system.main.max(sequence), 0) FROM {alias(number)}.duckraft.applied"
     )[0][0]
@@ -95,17 +94,17 @@ def last_applied(connection: duck.Connection, number: int) -> int:
 
 
 def note_applied(connection: duck.Connection, number: int, sequence: int) -> None:
-    """Note in the shard which entry of its log it has come to. Raises errors.Error."""
+    """Record the last applied WAL entry in the shard. Raises errors.Error."""
     duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES (?)", [sequence])
 
 
 def forget_applied(connection: duck.Connection, number: int, last: int) -> None:
-    """Keep only the last of the noted sequences. Raises errors.Error."""
+    """Delete the recorded sequences before `last`. Raises errors.Error."""
     duck.execute(connection, f"DELETE FROM {alias(number)}.duckraft.applied WHERE sequence < {last}")
 
 
 def last_change(connection: duck.Connection, number: int) -> int:
-    """The number of the last change of definitions that the shard has made; 0 for none."""
+    """Return the number of the last schema change that the shard has applied, or 0."""
     found = duck.rows(
         connection,
         "SELECT 1 FROM system.main.duckdb_tables()"
@@ -119,7 +118,7 @@ def last_change(connection: duck.Connection, number: int) -> int:
 
 
 def discard(connection: duck.Connection, number: int, path: Path | None) -> None:
-    """Take back a shard that was not finished: no row was ever put in it. Never raises."""
+    """Detach and delete an unfinished shard, which has no rows. This never raises."""
     with suppress(Error):
         duck.execute(connection, f"DETACH {alias(number)}")
     if path is not None:
@@ -149,7 +148,7 @@ def attach(connection: duck.Connection, number: int, path: Path, database_id: st
 
 
 def position_of_file(connection: duck.Connection, number: int, path: Path, database_id: str) -> int:
-    """`last_applied` of a shard that is not attached. Raises as `attach`."""
+    """Return `last_applied` of a shard that is not attached. Raises the same errors as `attach`."""
     attach(connection, number, path, database_id)
     try:
         return last_applied(connection, number)
@@ -158,9 +157,10 @@ def position_of_file(connection: duck.Connection, number: int, path: Path, datab
 
 
 def convert(connection: duck.Connection, number: int, path: Path, database_id: str) -> None:
-    """Make a shard file one that follows a log, which is empty: so far DuckDB kept a log of its own beside it.
+    """Migrate a shard file from DuckDB's own WAL to duckraft's, which must be empty.
 
-    What that one has comes into the file. It may be done again, and is not attached afterwards. Raises as `attach`.
+    DuckDB's WAL is checkpointed into the file, which is then detached. The migration is idempotent. Raises the same
+    errors as `attach`.
     """
     _attach(connection, number, path, database_id, "")
     try:
@@ -181,7 +181,7 @@ def convert(connection: duck.Connection, number: int, path: Path, database_id: s
 
 
 def _wal_of(path: Path) -> Path:
-    """Where DuckDB keeps a log of its own for a file."""
+    """Return the path of DuckDB's own WAL for a file."""
     return path.with_name(f"{path.name}.wal")
 
 
@@ -214,10 +214,10 @@ def _attach(connection: duck.Connection, number: int, path: Path, database_id: s
 
 
 def use(connection: duck.Connection, number: int) -> None:
-    """Have a connection take a user's own table names for those of one shard. Raises errors.Error."""
+    """Make a connection resolve unqualified table names in one shard. Raises errors.Error."""
     duck.execute(connection, f"SET search_path = '{search_path(number)}'")
 
 
 def search_path(number: int) -> str:
-    """The setting that makes a user's own table names mean those of one shard, and of the reference shard."""
+    """Return the search path that resolves unqualified names in one shard and the reference shard."""
     return f"{alias(number)}.main,{REFERENCE_ALIAS}.main,memory.main"

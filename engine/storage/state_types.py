@@ -1,4 +1,4 @@
-"""The plain type of the values that an aggregate state consists of, to and from which DuckDB casts it."""
+"""This module finds the underlying type of an aggregate state, to and from which DuckDB can cast it."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ STATE = "AGGREGATE_STATE"
 
 
 def value_type(kind: Any) -> str:
-    """The text of a type of DuckDB's client, without the name that hides what it is."""
+    """Return the SQL for a DuckDB client type, with each AGGREGATE_STATE replaced by its underlying type."""
     if STATE not in str(kind):
         return str(kind)
     parts = kind.children if kind.id in ("list", "array", "struct", "map", "decimal") else []

@@ -1,6 +1,6 @@
-"""What the rules must know of names and functions before they move a part of a statement.
+"""This module answers what rewrite rules must know about names and functions before they move a subtree.
 
-All answers are for the safe side: what is not certain is said not to be so.
+All answers are conservative: a property that cannot be proven is reported as false.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ _DECIMAL = re.compile(r"DECIMAL\(\d+,\d+\)")
 
 
 def set_args(node: exp.Expr) -> set[str]:
-    """The names of the parts that a node has."""
+    """Return the names of the node's non-empty arguments."""
     return {name for name, value in node.args.items() if value}
 
 
 def sources_of(select: exp.Select) -> list[exp.Expr]:
-    """What the FROM of a SELECT joins, in order."""
+    """Return the sources in the FROM clause of a SELECT, in order."""
     from_clause = select.args.get("from_")
     first = [] if from_clause is None else [from_clause.this]
     return first + [join.this for join in select.args.get("joins") or []]
 
 
 def is_plain_source(source: exp.Expr) -> bool:
-    """Whether a source is a table or a subquery and nothing more: no sample, pivot or join in parentheses."""
+    """Return whether a source is a bare table or subquery, without a sample, pivot or parenthesized join."""
     if isinstance(source, exp.Table):
         return isinstance(source.this, exp.Identifier) and not set_args(source) - _PLAIN_TABLE
     is_subquery = isinstance(source, exp.Subquery) and isinstance(source.this, exp.Query)
@@ -44,7 +44,7 @@ def is_plain_source(source: exp.Expr) -> bool:
 
 
 def is_relation(select: exp.Select) -> bool:
-    """Whether a SELECT is a relation of its statement: not part of an expression, not lateral, not recursive."""
+    """Return whether a SELECT is used as a relation: not in an expression, not lateral and not recursive."""
     node: exp.Expr = select
     while node.parent is not None:
         parent = node.parent
@@ -61,7 +61,7 @@ def is_relation(select: exp.Select) -> bool:
 
 
 def is_repeatable(root: exp.Expr, binder: Binder) -> bool:
-    """Whether every function of a statement is known and gives the same value for the same arguments."""
+    """Return whether every function in a statement is known and deterministic."""
     for node in root.find_all(exp.Func):
         name = function_name(node)
         known = binder.functions().get(name) if name is not None else None
@@ -74,10 +74,10 @@ def is_repeatable(root: exp.Expr, binder: Binder) -> bool:
 
 
 def hides_names(root: exp.Expr) -> bool:
-    """Whether a statement has names where the rules do not look for them, or that a rule would change unnoticed.
+    """Return whether a statement has names that the rules would overlook or change unnoticed.
 
-    Of `x.f()` sqlglot does not know that `x` is a column. An ORDER BY behind a parenthesis belongs to the SELECT in it.
-    A column that is a subquery is called after its text, which a query around it can see.
+    sqlglot does not know that `x` in `x.f()` is a column. An ORDER BY after a closing parenthesis belongs to the SELECT
+    inside. An unaliased subquery column is named after its text, and an outer query can see that name.
     """
     if any(receivers(root)) or any(is_sorted_behind(select) for select in root.find_all(exp.Select)):
         return True
@@ -90,26 +90,26 @@ def hides_names(root: exp.Expr) -> bool:
 
 
 def is_exact(kind: str) -> bool:
-    """Whether equal values of a type are the same in every way; 0.0 and -0.0 are not, nor 1 month and 30 days."""
+    """Return whether equal values of a type are identical, unlike 0.0 and -0.0, or 1 month and 30 days."""
     return kind in INTEGERS or kind in _EXACT or _DECIMAL.fullmatch(kind) is not None
 
 
 def is_closed(query: exp.Expr, binder: Binder) -> bool:
-    """Whether a query means the same wherever it stands: it reads tables only, and no column from around it."""
+    """Return whether a query is self-contained: it reads only base tables and has no outer references."""
     if any(REF not in table.meta for table in query.find_all(exp.Table)):
         return False
     return binder.describe(query.sql(dialect=DIALECT)) is not None
 
 
 def takes_common_tables(root: exp.Expr) -> bool:
-    """Whether `add_common_tables` may be called for a statement."""
+    """Return whether `add_common_tables` may be called for a statement."""
     with_clause = root.args.get("with_")
     is_recursive = with_clause is not None and with_clause.args.get("recursive")
     return isinstance(root, (exp.Select, exp.SetOperation)) and not is_recursive
 
 
 def add_common_tables(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
-    """Put common table expressions before those that a statement has."""
+    """Prepend CTEs to the WITH clause of a statement."""
     with_clause = root.args.get("with_")
     if with_clause is None:
         root.set("with_", exp.With(expressions=list(tables)))
@@ -118,7 +118,7 @@ def add_common_tables(root: exp.Expr, tables: Sequence[exp.CTE]) -> None:
 
 
 def fresh_name(root: exp.Expr, base: str) -> str:
-    """`base_1`, `base_2`, …: the first that is not the start of any name in the statement."""
+    """Return the first of `base_1`, `base_2`, … that is not a prefix of any name in the statement."""
     used = [identifier.name.lower() for identifier in root.find_all(exp.Identifier)]
     number = 1
     while any(name.startswith(f"{base}_{number}") for name in used):
@@ -127,7 +127,7 @@ def fresh_name(root: exp.Expr, base: str) -> str:
 
 
 def owner(analysis: Analysis, scope: exp.Select, column: exp.Column) -> TableRef | None:
-    """The table in the FROM of `scope` that surely has this column; None for all else that a name can mean."""
+    """Return the table of `scope` that a column belongs to, or None if the name could mean anything else."""
     ref = resolve(analysis, scope, column)
     if ref is None or not has_column(ref, column.name):
         return None

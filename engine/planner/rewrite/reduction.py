@@ -1,14 +1,14 @@
-"""The largest table of a join reduced by the keys of a smaller, filtered one, before anything else is joined to it.
+"""This rule reduces the largest table of a join by a semi join with a smaller, filtered table.
 
 In `… FROM part, lineitem, orders WHERE p_partkey = l_partkey AND p_name LIKE '%green%' AND o_orderkey = l_orderkey`
-only the lines of green parts matter: `l_partkey IN (SELECT p_partkey FROM part WHERE p_name LIKE '%green%')` follows
-from the conditions and says so. Over unions of shards DuckDB expects such joins to give several times the rows that
-they do, and builds its hash tables on the wrong side. Measured on TPC-H over four shards: query 9 goes from 1.5–1.9 to
-1.1 of one DuckDB.
+only the lines of green parts matter, so the rule adds the implied condition `l_partkey IN (SELECT p_partkey FROM part
+WHERE p_name LIKE '%green%')`. Over unions of shards DuckDB overestimates such joins severalfold, and builds its hash
+tables on the wrong side. On four shards, TPC-H query 9 improves from 1.5–1.9 to 1.1 times the run time of a single
+DuckDB.
 
-What is added costs a second look at the smaller table. It pays only where DuckDB cannot tell how few rows the filter
-leaves, and where there is another large table to build on by mistake; on the other queries of TPC-H it was tried and
-cost 5 to 40 %. Hence the conditions.
+The added condition costs a second scan of the smaller table. The rule therefore applies only if DuckDB cannot estimate
+the filter's selectivity and could pick another large table as the build side. Without these limits, other TPC-H queries
+are 5 to 40 % slower.
 """
 
 from __future__ import annotations
@@ -23,18 +23,18 @@ from .join import Join, join_of, joins_two_tables
 from .names import owner
 
 LEAST_ROWS = 200_000
-"""A table with fewer rows than these is not worth reducing."""
+"""A table with fewer rows is not worth reducing."""
 _TIMES_SMALLER = 4
-"""How many times fewer rows than the largest the filtered table must have, at least."""
+"""The filtered table must be at least this many times smaller than the largest table."""
 _TIMES_SMALLER_AT_MOST = 16
-"""How many times fewer rows than the largest the table may have that could be built on by mistake."""
+"""An unfiltered table counts as a costly build side if it is at most this many times smaller than the largest."""
 _ESTIMABLE = (exp.EQ, exp.In, exp.Is, exp.NullSafeEQ)
-"""Conditions whose rows DuckDB estimates by the distinct values of a column; it takes a fifth for all others."""
+"""DuckDB estimates these conditions from distinct counts. It assumes a selectivity of 20 % for all others."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Reduction:
-    """`large_key` is among the values of `key` in the rows of `ref` for which the conditions hold."""
+    """A `_Reduction` stands for the condition `large_key IN (SELECT key FROM ref WHERE conditions)`."""
 
     large_key: exp.Column
     ref: TableRef
@@ -43,7 +43,7 @@ class _Reduction:
 
 
 def reduce_largest(analysis: Analysis, binder: Binder) -> bool:
-    """Add what follows where that pays, in place. Returns whether anything was added."""
+    """Add semi-join reductions in place where they pay off. Return whether any was added."""
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         join = join_of(analysis, select)
@@ -85,7 +85,7 @@ def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binde
 
 
 def _leaves_unknown_part(conditions: list[exp.Expr]) -> bool:
-    """Whether a table is filtered, and by nothing whose rows DuckDB can estimate."""
+    """Return whether there are filters and DuckDB can estimate the selectivity of none of them."""
     return bool(conditions) and not any(isinstance(condition, _ESTIMABLE) for condition in conditions)
 
 

@@ -1,10 +1,11 @@
-"""Rewrites a statement by rule before it is gathered.
+"""This module applies rewrite rules to a statement before it is gathered.
 
-Over a union of shards DuckDB loses some of what it does for a table: shared scans of correlated subqueries, distinct
-counts, aggregates moved below joins. Statements that need these are written so that they do not.
-Promises: a rewritten statement gives the same rows, with the same names and types, but for the last bits of sums of
-floating-point numbers. It may fail on a value that the original one never looks at; then the original is to be run.
-Leaves to others: when to rewrite at all (`planner.py`); what each rule asks (its module).
+Over a union of shards DuckDB loses some optimizations that it has for a table: shared scans of correlated subqueries,
+distinct counts, and aggregates pushed below joins. The rules rewrite statements so that they do not depend on these.
+
+A rewritten statement returns the same rows, names and types, except for the last bits of floating-point sums. It may
+fail on a value that the original never evaluates, in which case the caller must run the original. `planner.py` decides
+when to rewrite, and each rule's module states its preconditions.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ from .window import correlated_as_windows
 
 @dataclass(frozen=True, slots=True)
 class Rewritten:
-    """A statement that means the same as another one. reason: what was done to it, in words."""
+    """This is the equivalent statement that the rules produced. `reason` describes the rewrites."""
 
     analysis: Analysis
     reason: str
@@ -43,7 +44,7 @@ class Rewritten:
 
 @dataclass(frozen=True, slots=True)
 class _Rule:
-    """change: edits the tree of an analysis, and says whether it touched it. needs: what must be in the tree."""
+    """A rule applies to trees that contain a `needs` node. `change` edits the tree and returns whether it did."""
 
     change: Callable[[Analysis, Binder], bool]
     needs: type[exp.Expr]
@@ -57,7 +58,7 @@ _MOVING_RULES = (
         "a join-only subquery is flattened into the outer query",
     ),
 )
-"""Those that gain something only where rows cost something to move."""
+"""These rules pay off only where moving rows has a cost."""
 
 _RULES = (
     _Rule(share_subqueries, exp.Subquery, "a repeated subquery is run once"),
@@ -92,9 +93,9 @@ def rewrite(
     moves: bool = False,
     statistics: Statistics | None = None,
 ) -> Rewritten | None:
-    """The statement after every rule that fits; None if none does. `analysis` itself stays as it is.
+    """Apply every matching rule to a copy of the statement. Return None if no rule matches.
 
-    moves: whether rows cost something to move. statistics: of the shards; without them no rule is used that needs them.
+    `moves` says whether moving rows has a cost. Without the shards' `statistics`, rules that need them are skipped.
     """
     if (
         not isinstance(analysis.root, exp.Query)
@@ -107,7 +108,7 @@ def rewrite(
     for rule in _rules(statistics, moves=moves):
         if current.root.find(rule.needs) is None:
             continue
-        # Parsed again, because a rule that fits edits the tree, and the caller still needs its own.
+        # Parse again, because a matching rule edits the tree and the caller still needs the original.
         draft = draft or analyse(current.text, catalog)
         if draft is None or not rule.change(draft, binder):
             continue
@@ -119,7 +120,7 @@ def rewrite(
 
 
 def _checked(analysis: Analysis, draft: Analysis, catalog: Catalog, binder: Binder) -> Analysis | None:
-    """The statement that a rule has made of `analysis`; None if it is not certain to mean the same."""
+    """Return the analysis of the rewritten `draft`, or None if it might not be equivalent to `analysis`."""
     unchanged = analysis.root.sql(dialect=DIALECT)
     if not binder.same_meaning(analysis.text, unchanged):
         return None

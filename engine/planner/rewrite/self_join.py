@@ -1,9 +1,11 @@
-"""A join of a table with itself that only asks which keys have two different values is a grouping.
+"""This rule replaces a self-join that finds keys with two different values by a GROUP BY.
 
-`k IN (SELECT a.k FROM t a, t b WHERE a.k = b.k AND a.x <> b.x)` makes n × (n − 1) rows of a key that has n, to learn
-what `GROUP BY k HAVING min(x) <> max(x)` tells. DuckDB sees that of a table, but not of a union. Measured on the
-snowflake schema of `tests/bench`: `split_and_refunded` goes from 8.8 to 1.4 of one DuckDB.
-Promises: only where it cannot count how often a key comes: in an IN, or in a common table expression that only such
+`k IN (SELECT a.k FROM t a, t b WHERE a.k = b.k AND a.x <> b.x)` produces n × (n − 1) rows for a key with n rows,
+although `GROUP BY k HAVING min(x) <> max(x)` gives the same answer. DuckDB recognizes this for a table, but not for a
+union. On the snowflake schema of `tests/bench`, `split_and_refunded` improves from 8.8 to 1.4 times the run time of a
+single DuckDB.
+
+The rule applies only where duplicates are irrelevant: in an IN or EXISTS subquery, or in a CTE that only such
 subqueries read.
 """
 
@@ -22,7 +24,7 @@ _PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
 
 
 def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
-    """Turn what can be turned, in place. Returns whether anything was."""
+    """Rewrite eligible self-joins as GROUP BY, in place. Return whether anything changed."""
     if any(binder.functions()[name].kind == "macro" for name in ("min", "max")):
         return False
     changed = False
@@ -43,7 +45,7 @@ def self_joins_as_groups(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _only_joins(select: exp.Select, binder: Binder) -> bool:
-    """Whether each row of a SELECT is made of one row of each of its sources, whatever the others are."""
+    """Return whether each result row of a SELECT depends on just one row of each source."""
     distinct = select.args.get("distinct")
     if set_args(select) - _PLAIN or (distinct is not None and distinct.args.get("on")):
         return False
@@ -57,8 +59,7 @@ def _only_joins(select: exp.Select, binder: Binder) -> bool:
 
 
 def _compared(join: Join, binder: Binder) -> tuple[str, str] | None:
-    """The column that is to be equal and the one that is to differ, if a join asks nothing else of a table and
-    itself."""
+    """Return the columns `k` and `x` of a self-join on exactly `a.k = b.k AND a.x <> b.x`, or else None."""
     first, *others = join.refs
     if join.optional is not None or len(others) != 1 or others[0].table is not first.table:
         return None
@@ -82,7 +83,7 @@ def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str
 
 
 def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[exp.Expr] | None:
-    """The result columns of a SELECT that something may read; None if it may count how often a row comes."""
+    """Return the result columns of a SELECT that may be read, or None if duplicate rows may matter."""
     if _is_looked_into(select):
         return list(select.expressions)
     cte = select.parent
@@ -102,12 +103,12 @@ def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[
     if not all(isinstance(item.unalias(), exp.Column) and not item.is_star for item in select.expressions):
         return None
     if len({item.alias_or_name.lower() for item in select.expressions}) < len(select.expressions):
-        return None  # DuckDB would number them.
+        return None  # DuckDB would number the duplicate names.
     return [item for item in select.expressions if item.alias_or_name.lower() in names]
 
 
 def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
-    """The names that may mean columns of a table; None if it is read as a whole, or its equal rows may count."""
+    """Return the names that may refer to a table's columns, or None if whole rows or duplicates may matter."""
     reader = table.parent_select
     if reader is None or not _is_looked_into(reader) or not _only_joins(reader, binder):
         return None
@@ -122,7 +123,7 @@ def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
 
 
 def _is_looked_into(select: exp.Select) -> bool:
-    """Whether it is the subquery of an IN or of an EXISTS."""
+    """Return whether a SELECT is the subquery of an IN or an EXISTS."""
     around = select.parent
     is_among = isinstance(around, exp.Subquery) and around.arg_key == "query" and set_args(around) == {"this"}
     return isinstance(around, exp.Exists) or (

@@ -1,10 +1,11 @@
-"""EXISTS and NOT EXISTS as semi and anti joins.
+"""This rule rewrites EXISTS and NOT EXISTS as semi and anti joins.
 
-`WHERE EXISTS (SELECT … FROM x WHERE x.k = o.k AND …)` keeps the rows of `o` for which the conditions hold with some row
-of `x`: that is `o SEMI JOIN x ON …`; NOT EXISTS is the anti join. NULL makes a condition not hold in both. Measured on
-TPC-H over four shards: query 4 goes from 1.5 to 1.1 of one DuckDB, query 21 from 1.3 to 1.1.
-Promises: only subqueries over one table are moved, correlated with the query around them by an equality at least.
-IN and NOT IN, whose NULLs mean something else, stay.
+`WHERE EXISTS (SELECT … FROM x WHERE x.k = o.k AND …)` is equivalent to `o SEMI JOIN x ON …`, and NOT EXISTS to the anti
+join. Both forms treat a NULL condition as false. On four shards, TPC-H query 4 improves from 1.5 to 1.1 times the run
+time of a single DuckDB, and query 21 from 1.3 to 1.1.
+
+Only single-table subqueries that are correlated by at least one equality are rewritten. IN and NOT IN are left alone,
+because their NULL semantics differ.
 """
 
 from __future__ import annotations
@@ -20,16 +21,16 @@ from ..conditions import has_column
 from .names import fresh_name, is_plain_source, is_relation, owner, set_args, sources_of
 
 _AROUND = SELECT_PARTS | {"with_", "qualify"}
-"""What the SELECT around may have: all of it comes after the rows are joined and filtered."""
+"""The outer SELECT may have these clauses, which apply after the rows are joined and filtered."""
 
 _WITHIN = frozenset({"expressions", "from_", "where", "distinct"})
 _OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Star, exp.Window)
-"""Where a name need not be a column of the query."""
+"""Inside these nodes, a name need not be a column of the query."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Candidate:
-    """An EXISTS among the conditions of a SELECT. inner: the columns of its own table in `conditions`."""
+    """A candidate is an EXISTS that can become a join. `inner` lists its own table's columns in `conditions`."""
 
     condition: exp.Expr
     is_negated: bool
@@ -39,7 +40,7 @@ class _Candidate:
 
 
 def exists_as_joins(analysis: Analysis, binder: Binder) -> bool:
-    """Turn what can be turned, in place. Returns whether anything was."""
+    """Rewrite eligible EXISTS conditions as joins, in place. Return whether anything changed."""
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         where = select.args.get("where")
@@ -55,7 +56,7 @@ def exists_as_joins(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _can_take_joins(select: exp.Select) -> bool:
-    """Whether joins can be put behind the FROM of a SELECT without changing what is there."""
+    """Return whether joins can be appended to the FROM clause without changing its meaning."""
     sources = sources_of(select)
     if not sources or set_args(select) - _AROUND or not all(is_plain_source(source) for source in sources):
         return False
@@ -64,7 +65,7 @@ def _can_take_joins(select: exp.Select) -> bool:
         if join.method:
             return False
         is_comma = _is_comma(join)
-        # A comma binds looser than JOIN: what follows it must not see more than it did.
+        # A comma binds more loosely than JOIN, and a join after it must not gain access to earlier tables.
         if after_comma and not is_comma and join.kind.upper() != "CROSS":
             return False
         after_comma = after_comma or is_comma
@@ -113,14 +114,14 @@ def _candidate(
 
 
 def _yields_a_row(analysis: Analysis, subquery: exp.Select, item: exp.Expr) -> bool:
-    """Whether a result column of an EXISTS is one that can neither fail nor make one row of many."""
+    """Return whether a result column of an EXISTS can neither fail nor aggregate rows."""
     if isinstance(item, exp.Column):
         return isinstance(item.this, exp.Star) or owner(analysis, subquery, item) is not None
     return isinstance(item, (exp.Star, exp.Literal, exp.Boolean, exp.Null))
 
 
 def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp.Column) -> bool | None:
-    """Whether a column is the subquery's own; False: it is of the SELECT around; None: not certain."""
+    """Return True for a column of the subquery, False for one of the outer SELECT, and None if uncertain."""
     if column.args.get("db") is not None:
         return None
     if not column.table:
@@ -131,7 +132,7 @@ def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp
     if name == ref.name.lower():
         return True if has_column(ref, column.name) else None
     if has_column(ref, name):
-        return None  # The field of a struct, rather.
+        return None  # This is more likely a struct field.
     sources = [source for source in sources_of(select) if source.alias_or_name.lower() == name]
     if len(sources) != 1:
         return None
@@ -140,7 +141,7 @@ def _is_inner(analysis: Analysis, select: exp.Select, ref: TableRef, column: exp
 
 
 def _captures(analysis: Analysis, select: exp.Select, ref: TableRef) -> bool:
-    """Whether a name of the SELECT that means something else could be taken for a column of `ref`, were it joined."""
+    """Return whether joining `ref` could make an unrelated name in the SELECT bind to one of its columns."""
     return any(
         not column.table
         and has_column(ref, column.name)
@@ -153,7 +154,7 @@ def _captures(analysis: Analysis, select: exp.Select, ref: TableRef) -> bool:
 def _join(
     analysis: Analysis, select: exp.Select, conditions: list[exp.Expr], candidates: list[_Candidate]
 ) -> None:
-    """Put the tables of the candidates behind the FROM and take their conditions out of the WHERE."""
+    """Append the candidates' tables as joins, and remove their conditions from the WHERE clause."""
     joins: list[exp.Join] = select.args.get("joins") or []
     for join in joins:
         if _is_comma(join):

@@ -1,11 +1,11 @@
-"""A join that stands in a statement more than once is made once.
+"""This rule computes a join only once if it occurs several times in a statement.
 
 `SELECT k, sum(x) FROM a, b WHERE … GROUP BY k HAVING sum(x) > (SELECT sum(x) / 100 FROM a, b WHERE …)` joins the same
-rows twice. DuckDB finds such joins in the plans of tables, but not in those of unions. They are written as one
-materialised common table expression with the columns that are used. Measured on TPC-H over four shards: query 11 goes
-from 1.6 to 1.2 of one DuckDB.
-Promises: only joins that depend on nothing outside are shared, of the same tables by the same conditions, in whatever
-order these stand.
+rows twice. DuckDB detects such joins over tables, but not over unions. The rule moves the join into a materialized CTE
+with the columns that are used. On four shards, TPC-H query 11 improves from 1.6 to 1.2 times the run time of a single
+DuckDB.
+
+Only uncorrelated joins are shared. They must have the same tables and conditions, in any order.
 """
 
 from __future__ import annotations
@@ -23,14 +23,14 @@ from .merging import select_of
 from .names import add_common_tables, fresh_name, owner, set_args, takes_common_tables
 
 MOST_ROWS = 2_000_000
-"""A join with more rows than these is rather made twice than kept."""
+"""A join with more rows is computed twice rather than materialized."""
 _AROUND = SELECT_PARTS | {"qualify"}
 _Key = tuple[frozenset[tuple[str, str]], frozenset[str]]
 
 
 @dataclass(frozen=True, slots=True)
 class _Block:
-    """A SELECT of a join. columns: those that it uses of the joined rows, each with its table."""
+    """A block is a SELECT over a join. `columns` lists the joined columns that it uses, with their tables."""
 
     select: exp.Select
     refs: list[TableRef]
@@ -39,7 +39,7 @@ class _Block:
 
 
 def share_joins(analysis: Analysis, binder: Binder) -> bool:
-    """Make common table expressions of joins that are there twice, in place. Returns whether anything was changed."""
+    """Move repeated joins into CTEs, in place. Return whether anything changed."""
     root = analysis.root
     if not takes_common_tables(root):
         return False
@@ -54,7 +54,7 @@ def share_joins(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:
-    """The blocks of a statement, those of the same join together."""
+    """Return the blocks of a statement, grouped by their join."""
     selects = list(analysis.root.find_all(exp.Select))
     tables = [frozenset(ref.table.key for ref in analysis.refs_of(select)) for select in selects]
     found: dict[_Key, list[_Block]] = {}
@@ -66,7 +66,7 @@ def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:
 
 
 def _block(analysis: Analysis, select: exp.Select) -> _Block | None:
-    """The block that a SELECT is; None if a name in it, or in a query inside of it, could mean another row's."""
+    """Return the block for a SELECT, or None if a name in it or in its subqueries could refer to another row."""
     join = join_of(analysis, select)
     if join is None or join.optional is not None or set_args(select) - _AROUND:
         return None
@@ -86,7 +86,7 @@ def _block(analysis: Analysis, select: exp.Select) -> _Block | None:
 def _columns_in(
     analysis: Analysis, select: exp.Select, clause: str
 ) -> list[tuple[exp.Column, TableRef]] | None:
-    """The columns in a clause of a SELECT and in the queries inside of it; None if one is not certain."""
+    """Return the columns in a clause and its subqueries, or None if any cannot be resolved with certainty."""
     part = select.args.get(clause)
     nodes = part if isinstance(part, list) else [part] if part is not None else []
     aliases = {item.alias.lower() for item in select.expressions if isinstance(item, exp.Alias)}
@@ -97,7 +97,7 @@ def _columns_in(
         for column in node.find_all(exp.Column):
             if clause != "expressions" and not column.table and column.name.lower() in aliases:
                 if clause == "order" and isinstance(column.parent, exp.Ordered):
-                    continue  # The result column of this name.
+                    continue  # The name refers to a result column.
                 return None
             ref = _owner_within(analysis, column)
             if ref is None:
@@ -107,7 +107,7 @@ def _columns_in(
 
 
 def _owner_within(analysis: Analysis, column: exp.Column) -> TableRef | None:
-    """The table that a column is of, if that is in the FROM of the innermost query around the column."""
+    """Return a column's table if the innermost enclosing query has it in its FROM clause, or else None."""
     scope = column.find_ancestor(exp.Query)
     if not isinstance(scope, exp.Select):
         return None
@@ -120,7 +120,7 @@ def _key(block: _Block) -> _Key:
 
 
 def _canonical(block: _Block, condition: exp.Expr) -> str:
-    """The text of a condition with every column named by its table."""
+    """Return the text of a condition with every column qualified by its table."""
 
     def named(node: exp.Expr) -> exp.Expr:
         if not isinstance(node, exp.Column):
@@ -143,7 +143,7 @@ def _text_of(block: _Block) -> str:
 
 
 def _share(blocks: list[_Block], alias: str) -> exp.CTE:
-    """Let the blocks read the common table expression that is returned."""
+    """Return a CTE for the common join, and rewrite the blocks to read it."""
     first = blocks[0]
     names: dict[tuple[str, str, str], str] = {}
     listed: list[exp.Expr] = []

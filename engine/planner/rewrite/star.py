@@ -1,11 +1,13 @@
-"""A star join: a sharded fact table, and dimensions each of which is joined to it by one integer key.
+"""This module recognizes star joins and estimates their size.
 
-A dimension is a reference table, or a sharded table that is much smaller than the fact table.
+A star join has a sharded fact table, and dimensions that each join it on one integer key. A dimension is a reference
+table, or a sharded table that is much smaller than the fact table.
 
-DuckDB takes a fifth of a calendar for any range of dates, and does not know that the facts cover five of its hundred
-years. Dimensions are small and at hand, so what their conditions leave is counted instead.
-Promises: no question reads more than `MOST_COUNTED` rows, whatever the size of the facts. The figures choose among
-plans that are all right.
+DuckDB assumes that any date range selects a fifth of a calendar, and does not know that the facts cover only five of
+its hundred years. Dimensions are small and local, so the rows that pass their filters are counted instead.
+
+No probe reads more than `MOST_COUNTED` rows, whatever the size of the fact table. The estimates affect only
+performance, never correctness.
 """
 
 from __future__ import annotations
@@ -24,19 +26,19 @@ from .merging import select_of
 from .names import owner
 
 MOST_COUNTED = 250_000
-"""Of a larger dimension DuckDB's estimate is taken."""
+"""For a dimension with more rows, DuckDB's estimate is used instead of a count."""
 _FACTS_TO_A_DIMENSION_ROW = 4
-"""At least, for a sharded dimension. A table of about the same size is a second fact table."""
+"""A sharded dimension must be at least this many times smaller than the facts, or it is a second fact table."""
 _SAMPLE_ROWS = 8192
 _ONE = exp.Literal.number(1)
 
 Keys = Mapping[TableRef, Sequence[exp.Column]]
-"""Columns that are grouped by, each once, by their tables."""
+"""This maps each table to its distinct grouping columns."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Dimension:
-    """A table whose `key` equals `foreign_key` of the facts. filters: the conditions on it alone."""
+    """A dimension's `key` equals `foreign_key` of the fact table. `filters` refer to the dimension alone."""
 
     ref: TableRef
     key: exp.Column
@@ -44,13 +46,13 @@ class Dimension:
     filters: list[exp.Expr]
 
     def conditions(self) -> list[exp.Expr]:
-        """All that joins it to the facts."""
+        """Return the join condition and the filters."""
         return [exp.EQ(this=self.foreign_key.copy(), expression=self.key.copy()), *self.filters]
 
 
 @dataclass(frozen=True, slots=True)
 class Star:
-    """The FROM and WHERE of a SELECT. filters: the conditions on the facts alone."""
+    """A `Star` describes the FROM and WHERE clauses of a SELECT. `filters` refer to the fact table alone."""
 
     facts: TableRef
     filters: list[exp.Expr]
@@ -58,7 +60,7 @@ class Star:
 
 
 def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> Star | None:
-    """The star that a SELECT joins; None if it joins anything else."""
+    """Return the star join of a SELECT, or None if its join is not a star."""
     join = join_of(analysis, select)
     if join is None or join.optional is not None:
         return None
@@ -83,7 +85,7 @@ def star_of(analysis: Analysis, select: exp.Select, statistics: Statistics) -> S
 
 
 def _fact_table(refs: Sequence[TableRef], statistics: Statistics) -> TableRef | None:
-    """The sharded table that is much larger than all other sharded ones, if there is one."""
+    """Return the sharded table that is much larger than all other sharded tables, if there is one."""
     rows = {ref: all_rows(ref, statistics) for ref in refs if not ref.table.is_reference}
     if not rows:
         return None
@@ -93,28 +95,28 @@ def _fact_table(refs: Sequence[TableRef], statistics: Statistics) -> TableRef | 
 
 
 def all_rows(ref: TableRef, statistics: Statistics) -> int:
-    """About how many rows a table has."""
+    """Return the estimated row count of a table."""
     return sum(statistics.rows(ref.table, shard) for shard in range(ref.table.strategy.shard_count))
 
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """About how many rows a join gives, and how many groups they make at most."""
+    """A `Size` holds the estimated rows of a join and an upper bound on their groups."""
 
     rows: float
     groups: float
 
 
 def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Size | None:
-    """The size of a star that is grouped by these columns; None if it cannot be told."""
+    """Estimate the size of a star join that is grouped by the columns `by`. Return None if it is unknown."""
     rows, own = all_rows(star.facts, statistics), by.get(star.facts, ())
     left = binder.estimated_rows(_text(star.facts, [_ONE], star.filters)) if star.filters else rows
     deciding = [*own, *(dimension.foreign_key for dimension in star.dimensions if dimension.ref in by)]
     sampled = _sampled_groups(star.facts, deciding, binder)
     if left is None or sampled is None:
         return None
-    # Groups have two bounds: all combinations of the values; and as many to a row as the first rows make, which is far
-    # less where the lines of an order lie together.
+    # The group count has two bounds: the number of value combinations, and the ratio of groups to rows in a sample. The
+    # second is far lower for clustered data, such as the lines of an order.
     joined, combined, clustered = float(left), 1.0, rows * sampled
     for dimension in star.dimensions:
         if not dimension.filters and dimension.ref not in by:
@@ -135,8 +137,10 @@ def size_of(star: Star, by: Keys, binder: Binder, statistics: Statistics) -> Siz
 def _counted(
     star: Star, dimension: Dimension, columns: Sequence[exp.Column], binder: Binder, statistics: Statistics
 ) -> tuple[float, int] | None:
-    """Of the rows of a dimension whose keys the facts may have: the share that meets its conditions, and how many
-    values these have in the columns."""
+    """Return the selectivity of a dimension's filters, and the distinct count of `columns` after them.
+
+    Only rows within the fact table's key range are counted. None means that no estimate is available.
+    """
     rows = all_rows(dimension.ref, statistics)
     if rows > MOST_COUNTED:
         passing = binder.estimated_rows(_text(dimension.ref, [_ONE], dimension.filters))
@@ -144,7 +148,7 @@ def _counted(
     bounds = _bounds(star.facts, dimension.foreign_key, statistics)
     if bounds is None:
         return None
-    # TRY: an error would end a transaction that the connection is in.
+    # Without TRY, an error would abort the connection's transaction.
     met = exp.Try(this=exp.and_(*dimension.filters)) if dimension.filters else exp.true()
     among = _text(
         dimension.ref, [exp.alias_(met, "met"), _grouped(columns)], [dimension.key.between(*bounds)]
@@ -156,7 +160,7 @@ def _counted(
 
 
 def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[int, int] | None:
-    """The least and the greatest value of a column of integers, on the shards that tell."""
+    """Return the minimum and maximum of an integer column over the shards that report them, or None."""
     name = column.name.lower()
     if type_of(ref, name) not in INTEGERS:
         return None
@@ -166,7 +170,7 @@ def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[
 
 
 def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Binder) -> float | None:
-    """How many groups to a row the first rows of a table make."""
+    """Return the ratio of groups to rows in the first rows of a table."""
     first = f"{_text(facts, [_grouped(columns)], [])} LIMIT {_SAMPLE_ROWS}"
     found = binder.counts(f"SELECT count(DISTINCT grouped), count(*) FROM ({first})")
     return found[0] / found[1] if found is not None and found[1] else None

@@ -1,11 +1,12 @@
-"""The facts of a star join aggregated by their keys, before the dimensions that name the groups are joined.
+"""This rule pre-aggregates the facts of a star join by their keys, before the grouping dimensions are joined.
 
-`SELECT brand, sum(paid) FROM sales, product WHERE sale_product = product_id GROUP BY brand` looks up and hashes a text
-for each sale. Summed by `sale_product` first, that is done once for each product. The same serves a SELECT whose equal
-rows count once, as a side of INTERSECT. Measured on the snowflake schema of `tests/bench`: such queries take 0.5 to
-0.85 of the time.
-Promises: the same rows, also where a dimension has a key twice: each part is then joined twice, as its rows were.
-Leaves to others: what a star is, and how large (`star.py`); what its SELECT needs of it (`star_uses.py`).
+`SELECT brand, sum(paid) FROM sales, product WHERE sale_product = product_id GROUP BY brand` looks up and hashes a
+string for each sale. Summing by `sale_product` first does that only once per product. The rule also applies to a SELECT
+whose duplicates are irrelevant, such as an operand of INTERSECT. On the snowflake schema of `tests/bench`, such queries
+take 0.5 to 0.85 of their original time.
+
+The result is the same even if a dimension has duplicate keys: each partial aggregate is then joined as often as its
+rows were. `star.py` recognizes and sizes stars, and `star_uses.py` finds what the SELECT needs from them.
 """
 
 from __future__ import annotations
@@ -26,13 +27,13 @@ from .star import Dimension, Keys, Star, all_rows, size_of, star_of
 from .star_uses import Aggregate, Uses, uses_of
 
 LEAST_ROWS = 100_000
-"""Of the join. With fewer, one more aggregation costs more than all that it could save."""
+"""If the join has fewer rows, the extra aggregation costs more than it can save."""
 ROWS_TO_A_GROUP = 6
-"""At least."""
+"""Pre-aggregation requires at least this many rows per group."""
 
 
 def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statistics) -> bool:
-    """Aggregate the facts first where that pays, in place. Returns whether anything was changed."""
+    """Pre-aggregate fact tables in place where that pays off. Return whether anything changed."""
     if "COLLATE" in analysis.text.upper() or any(binder.is_collated(ref.table) for ref in analysis.refs):
         return False
     changed = False
@@ -58,10 +59,11 @@ def aggregate_facts_first(analysis: Analysis, binder: Binder, statistics: Statis
 
 
 def _joined_late(star: Star, uses: Uses) -> list[Dimension]:
-    """The dimensions that give texts, or decide which rows an aggregate takes; none if one of these is needed early.
+    """Return the dimensions to join after pre-aggregation: those that supply strings or filter an aggregate.
 
-    One that is filtered is: it drops rows before they are aggregated. One that gives numbers only, such as the year,
-    stays early by choice: it makes fewer groups than its key, and conditions of a query around still reach it.
+    The list is empty if one of them is needed early, as a filtered dimension is, since it drops rows before they are
+    aggregated. A dimension that supplies only numbers, such as the year, is joined early on purpose: it yields fewer
+    groups than its key, and conditions of an outer query can still be pushed down to it.
     """
     wanted = {
         ref for column, ref in uses.columns if type_of(ref, column.name) == "VARCHAR" or not uses.aggregates
@@ -74,7 +76,7 @@ def _joined_late(star: Star, uses: Uses) -> list[Dimension]:
 
 
 def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
-    """What the facts are grouped by; None if values of a column may be equal and yet be told apart, as 0.0 and -0.0."""
+    """Return the pre-aggregation's keys, or None if equal values of a key can differ, as 0.0 and -0.0 do."""
     found: dict[TableRef, dict[str, exp.Column]] = {}
     outside = {dimension.ref for dimension in late}
     for column, ref in (*((dimension.foreign_key, star.facts) for dimension in late), *uses.columns):
@@ -86,7 +88,7 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
 
 
 def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
-    # What filters leave of the facts is only guessed. If that is far less, a large dimension leaves a group per row.
+    # The selectivity of fact filters is a guess. If far fewer rows pass, a large dimension gives one group per row.
     if star.filters and any(not dimension.ref.table.is_reference for dimension in late):
         return False
     # A foreign key has no more values than its dimension has keys.
@@ -98,7 +100,7 @@ def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, sta
 
 
 def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoSteps] | None:
-    """How each aggregate is made of plain values; None if one is not."""
+    """Split each aggregate into partial and merge steps. Return None if any needs an exported aggregate state."""
     if not uses.aggregates:
         return []
     calls = [aggregate.call for aggregate in uses.aggregates]
@@ -118,7 +120,7 @@ def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoSteps] | None:
 
 
 def _name_results(select: exp.Select, columns: Sequence[Column]) -> None:
-    """Write out the names that DuckDB takes from the text, which is about to change."""
+    """Add explicit aliases for the names that DuckDB derives from the text, which is about to change."""
     for item, column in zip(list(select.expressions), columns, strict=True):
         if not isinstance(item, exp.Alias):
             named = exp.Alias(alias=exp.to_identifier(column.name, quoted=True))
@@ -127,7 +129,7 @@ def _name_results(select: exp.Select, columns: Sequence[Column]) -> None:
 
 
 class _Parts:
-    """The derived table that has the keys, and the parts of the aggregates. alias: its name."""
+    """This class builds the derived table `alias`, which has the keys and the partial aggregates."""
 
     def __init__(self, alias: str, keys: Keys) -> None:
         self._alias = alias
@@ -135,12 +137,12 @@ class _Parts:
         self._parts: list[exp.Expr] = []
 
     def key(self, ref: TableRef, column: exp.Column) -> exp.Column | None:
-        """What stands for a column that it is grouped by; None for other columns."""
+        """Return the derived table's column for a grouping column, or None for any other column."""
         named = (ref, column.name.lower())
         return self._column(list(self._keys).index(named)) if named in self._keys else None
 
     def read_instead(self, uses: Uses, steps: Sequence[TwoSteps]) -> None:
-        """Have the SELECT read this table's columns, and merge its parts."""
+        """Rewrite the SELECT to read the derived table's columns and merge its partial aggregates."""
         for column, ref in uses.columns:
             if (key := self.key(ref, column)) is not None:
                 column.replace(key)
@@ -148,7 +150,7 @@ class _Parts:
             aggregate.node.replace(self._merged(aggregate, step))
 
     def derived(self, star: Star, late: Sequence[Dimension]) -> exp.Subquery:
-        """Its query: all of the star but the dimensions that are joined late."""
+        """Return the derived table's query, which joins the star without the `late` dimensions."""
         early = [dimension for dimension in star.dimensions if dimension not in late]
         conditions = [*star.filters, *(one for dimension in early for one in dimension.conditions())]
         listed = enumerate([*self._keys.values(), *self._parts])
@@ -167,13 +169,13 @@ class _Parts:
             column, gate = self._column(len(self._keys) + len(self._parts) - 1), aggregate.gate
             given.append(column if gate is None else gate.around(column))
         merged = step.merged([one.sql(dialect=DIALECT) for one in given])
-        if isinstance(plain_call(aggregate.call), exp.Count):  # Of no rows there is no part.
+        if isinstance(plain_call(aggregate.call), exp.Count):  # An empty input has no partial count.
             return exp.Coalesce(this=merged, expressions=[exp.Literal.number(0)])
         return exp.Paren(this=merged)
 
 
 def _join(select: exp.Select, star: Star, late: Sequence[Dimension], parts: _Parts) -> None:
-    """Let a SELECT join the derived table with the dimensions that are left."""
+    """Rewrite a SELECT to join the derived table with the `late` dimensions."""
     conditions = [
         exp.EQ(this=parts.key(star.facts, one.foreign_key), expression=one.key.copy()) for one in late
     ]

@@ -1,8 +1,7 @@
-"""What a SELECT needs of the rows of its star join: columns, and aggregates that can be made of parts.
+"""This module finds the columns and decomposable aggregates that a SELECT needs from its star join.
 
-Promises: an answer only for a SELECT that aggregates, or whose equal rows count once; and only if it is certain of each
-name in it whether that is a column, and whose.
-Leaves to others: what is done with that (`star_parts.py`).
+It handles only a SELECT that aggregates or whose duplicates are irrelevant, and only if every name in it can be
+resolved with certainty. `star_parts.py` does the rewrite.
 """
 
 from __future__ import annotations
@@ -24,7 +23,7 @@ from .names import owner, set_args
 from .star import Star
 
 _ABOVE = ("expressions", "group", "having", "qualify", "order")
-"""The clauses that see the joined rows."""
+"""These clauses see the joined rows."""
 _UNCERTAIN = (exp.Query, exp.Lambda, exp.Comprehension, exp.Columns, exp.Star)
 _MERGEABLE = (exp.Sum, exp.Count, exp.Min, exp.Max, exp.Avg)
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Div, exp.Neg)
@@ -34,21 +33,21 @@ _FRACTIONS = re.compile(r"FLOAT|DOUBLE|DECIMAL\((?:\d|1[0-8]),\d+\)")
 
 @dataclass(frozen=True, slots=True)
 class Gate:
-    """A condition on one dimension, which decides whether an aggregate takes a row. otherwise: what it takes if not."""
+    """A gate is a condition on one dimension that filters an aggregate's input. `otherwise` is its ELSE value."""
 
     ref: TableRef
     condition: exp.Expr
     otherwise: exp.Expr | None
 
     def around(self, value: exp.Expr) -> exp.Expr:
-        """The value for rows that meet the condition."""
+        """Return a CASE expression that yields `value` for the rows that meet the condition."""
         case = exp.Case().when(self.condition, value)
         return case if self.otherwise is None else case.else_(self.otherwise)
 
 
 @dataclass(frozen=True, slots=True)
 class Aggregate:
-    """node: as it stands in the SELECT. call: the same without its gate. refs: the tables whose columns that uses."""
+    """`node` is an aggregate as written, `call` the same without its gate, and `refs` the tables that `call` uses."""
 
     node: exp.Expr
     call: exp.Expr
@@ -58,7 +57,7 @@ class Aggregate:
 
 @dataclass(frozen=True, slots=True)
 class Uses:
-    """columns: those outside of aggregates, and in their gates; each with its table."""
+    """`columns` lists the columns that are used outside aggregates or in gates, each with its table."""
 
     columns: list[tuple[exp.Column, TableRef]]
     aggregates: list[Aggregate]
@@ -66,7 +65,7 @@ class Uses:
 
 
 def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) -> Uses | None:
-    """What a SELECT uses of its star; None if it needs the rows themselves, or something is not certain."""
+    """Return what a SELECT uses of its star, or None if it needs individual rows or anything is uncertain."""
     names = [name for item in select.expressions if (name := _result_name(item))]
     if set_args(select) - SELECT_PARTS - {"qualify"} or len(set(names)) < len(names):
         return None
@@ -96,7 +95,7 @@ def uses_of(analysis: Analysis, select: exp.Select, star: Star, binder: Binder) 
 
 
 def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
-    """The columns and aggregates of an expression, and what is not looked into."""
+    """Yield the columns, aggregates and opaque nodes of an expression."""
     if isinstance(node, (exp.Column, *_UNCERTAIN)) or (
         is_aggregate(node, binder) and not isinstance(node, exp.Grouping) and not _is_of_window(node)
     ):
@@ -117,7 +116,7 @@ def _result_name(item: exp.Expr) -> str:
 
 
 def _is_result(analysis: Analysis, select: exp.Select, column: exp.Column, names: list[str]) -> bool:
-    """Whether a name means a result column: alone in the ORDER BY, or if no table or column of one is called so."""
+    """Return whether a name refers to a result column: it is a bare ORDER BY key, or matches no table or column."""
     if column.table or column.name.lower() not in names:
         return False
     order = select.args.get("order")
@@ -128,7 +127,7 @@ def _is_result(analysis: Analysis, select: exp.Select, column: exp.Column, names
 
 
 def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
-    """Whether a result column has the name of this column of a table, and is something else."""
+    """Return whether a table column's name is also the alias of a different expression."""
     return not column.table and any(
         isinstance(item, exp.Alias) and item.alias.lower() == column.name.lower() and item.this != column
         for item in select.expressions
@@ -136,13 +135,13 @@ def _is_also_alias(select: exp.Select, column: exp.Column) -> bool:
 
 
 def _is_set(select: exp.Select) -> bool:
-    """Whether it makes no difference how often a SELECT without aggregates has a row."""
+    """Return whether duplicate rows are irrelevant to a SELECT without aggregates."""
     if select.find(exp.Window) is not None:
         return False
     whole: exp.Expr = select
     while isinstance(whole.parent, exp.SetOperation):
         whole = whole.parent
-    # All of them, since sqlglot does not know that INTERSECT binds more tightly than the others.
+    # Check all set operations, since sqlglot does not know that INTERSECT binds more tightly than the others.
     is_operand = whole is not select and all(
         one.args.get("distinct") for one in whole.find_all(exp.SetOperation)
     )
@@ -178,7 +177,7 @@ def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Exp
 
 
 def _is_harmless(analysis: Analysis, select: exp.Select, argument: exp.Expr) -> bool:
-    """Whether an argument can be computed for rows without a partner, too: whole numbers overflow too easily."""
+    """Return whether an argument is safe to compute for unmatched rows too. Integers overflow too easily."""
     if isinstance(argument, exp.Star):
         return not set_args(argument)
     if not all(isinstance(node, _HARMLESS) for node in argument.walk()):

@@ -1,11 +1,12 @@
-"""Subqueries that each make one row of totals of the same tables are answered in one pass over them.
+"""This rule computes several ungrouped aggregate subqueries over the same tables in one pass.
 
-`(SELECT count(*) FROM t WHERE c), (SELECT avg(x) FROM t WHERE c)` reads `t` twice. So does a row of such subqueries
-that differ in the hour of a clock that they join: each of their aggregates gets its own conditions as a FILTER.
-Measured on the snowflake schema of `tests/bench`: `price_bands` and `hours` take 0.8 and 0.4 of one DuckDB. With other
-conditions on a sharded table one pass was slower, 1.3, since scans filter more quickly than aggregates do.
-Promises: only subqueries are fused that depend on nothing outside, and no argument is computed for more rows than
-before.
+`(SELECT count(*) FROM t WHERE c), (SELECT avg(x) FROM t WHERE c)` scans `t` twice. Subqueries that differ only in their
+conditions on one reference table, such as the hour of a time dimension, are fused too: each aggregate gets its own
+conditions as a FILTER. On the snowflake schema of `tests/bench`, `price_bands` and `hours` take 0.8 and 0.4 times the
+run time of a single DuckDB. With differing conditions on a sharded table one pass is slower (1.3), since scans filter
+faster than aggregates do.
+
+Only uncorrelated subqueries are fused, and no argument is computed for more rows than before.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ _FILTERED = (exp.Count, exp.Sum, exp.Min, exp.Max, exp.Avg)
 
 @dataclass(frozen=True, slots=True)
 class _Totals:
-    """A SELECT of aggregates without groups. conditions: by their texts, each with the tables that it compares."""
+    """This is a SELECT of ungrouped aggregates. `conditions` maps each condition's text to its node and tables."""
 
     select: exp.Select
     refs: list[TableRef]
@@ -35,7 +36,7 @@ class _Totals:
 
 
 def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
-    """Make one common table expression of each set of them, in place. Returns whether anything was changed."""
+    """Fuse each set of compatible aggregate subqueries into a CTE, in place. Return whether anything changed."""
     root = analysis.root
     if not takes_common_tables(root):
         return False
@@ -83,8 +84,10 @@ def _totals(analysis: Analysis, select: exp.Select, binder: Binder) -> _Totals |
 
 
 def _passes(same_tables: list[_Totals]) -> list[list[_Totals]]:
-    """Those that one pass answers: all, if they differ in one reference table only; else those of the same
-    conditions."""
+    """Partition the subqueries into sets that one pass can answer.
+
+    They form one set if they differ in only one reference table. Otherwise they are grouped by their conditions.
+    """
     common = _common(same_tables)
     differing = {
         (ref.name, ref.table.is_reference)
@@ -112,7 +115,10 @@ def _takes_filter(call: exp.Expr) -> bool:
 
 
 def _fused(together: list[_Totals], name: str, binder: Binder) -> exp.Select | None:
-    """The one SELECT, which these read under `name` from now on; None, and nothing is changed, if one does not bind."""
+    """Return the fused SELECT, and rewrite the subqueries to read it as `name`.
+
+    If a subquery does not bind, return None and change nothing.
+    """
     described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in together]
     if any(len(told) != len(one.select.expressions) for told, one in zip(described, together, strict=True)):
         return None

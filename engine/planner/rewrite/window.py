@@ -1,14 +1,13 @@
-"""A correlated aggregate over rows that the query around has joined already, as a window over these.
+"""This rule rewrites a correlated aggregate as a window over rows that the outer query has already joined.
 
 `… FROM lineitem, part WHERE l_partkey = p_partkey AND p_brand = 'Brand#23' AND l_quantity < (SELECT 0.2 *
-avg(l_quantity) FROM lineitem WHERE l_partkey = p_partkey)` reads lineitem twice. The rows of a part that the subquery
-would see are just those that the join has for it, so `avg(l_quantity) OVER (PARTITION BY p_partkey)` is the same
-value: known as WinMagic (Zuzarte et al., SIGMOD 2003). Measured on TPC-H over four shards: query 17 goes from 1.1 to
-0.6 of one DuckDB, query 2 from 2.3 to 1.5.
+avg(l_quantity) FROM lineitem WHERE l_partkey = p_partkey)` scans lineitem twice. For each part, the subquery sees
+exactly the rows that the join has, so `avg(l_quantity) OVER (PARTITION BY p_partkey)` is the same value. This is known
+as WinMagic (Zuzarte et al., SIGMOD 2003). On four shards, TPC-H query 17 improves from 1.1 to 0.6 times the run time of
+a single DuckDB, and query 2 from 2.3 to 1.5.
 
-The join may have each of these rows several times, but then all of them equally often: least, greatest and mean stay
-as they are, sums and counts would not. A window sorts all rows of the join; hence it is used only where another table,
-which is filtered, leaves few of them.
+The join may repeat these rows, but all equally often. That preserves `min`, `max` and `avg`, but not sums and counts. A
+window sorts all rows of the join, so the rule applies only if a filter on another table keeps the join small.
 """
 
 from __future__ import annotations
@@ -31,15 +30,15 @@ from .names import fresh_name, is_relation, owner, set_args
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
 _WITHIN = frozenset({"expressions", "from_", "joins", "where"})
 _EXACT_MEAN = re.compile(r"U?(?:TINY|SMALL)INT|U?INTEGER|DECIMAL\((?:\d|1[0-8]),\d+\)")
-"""Types whose mean is the quotient of two whole numbers, however often each row is there."""
+"""The mean of these types is a quotient of two integers, however often each row is repeated."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Candidate:
-    """A condition that compares with a correlated aggregate, and the other conditions of the SELECT around it.
+    """A candidate is a comparison with a correlated aggregate `subquery`.
 
-    subquery: its SELECT. moved: the table of the query around for each of its own. keys: what it is correlated by, as
-    columns of the query around.
+    `others` are the outer query's remaining conditions. `moved` maps each table of the subquery to the same table in
+    the outer query. `keys` are the outer columns by which the subquery is correlated.
     """
 
     condition: exp.Expr
@@ -50,7 +49,7 @@ class _Candidate:
 
 
 def correlated_as_windows(analysis: Analysis, binder: Binder) -> bool:
-    """Turn what can be turned, in place. Returns whether anything was."""
+    """Rewrite eligible correlated aggregates as windows, in place. Return whether anything changed."""
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
         candidate = _candidate(analysis, select, binder) if _can_be_around(select) else None
@@ -89,14 +88,14 @@ def _candidate(analysis: Analysis, select: exp.Select, binder: Binder) -> _Candi
     if moved is None or keys is None:
         return None
     inside = set(moved.values())
-    # Without a filtered table beside them, the rows that the window sorts are not few.
+    # Without a filter on another table, the window would sort too many rows.
     if not any(refs and not refs & inside for refs in known.values()):
         return None
     return _Candidate(compared[0], subquery, others, moved, keys)
 
 
 def _compared_with(condition: exp.Expr) -> exp.Select | None:
-    """The SELECT that a condition compares with something of no query."""
+    """Return the subquery that a condition compares with a plain expression, or None."""
     if not isinstance(condition, _COMPARISONS):
         return None
     sides = [condition.left, condition.right]
@@ -110,7 +109,7 @@ def _compared_with(condition: exp.Expr) -> exp.Select | None:
 
 
 def _is_of_aggregates(subquery: exp.Select, binder: Binder) -> bool:
-    """Whether a SELECT gives one row: an expression of aggregates that do not mind equal rows."""
+    """Return whether a SELECT yields one row with a single expression over `min`, `max` and `avg`."""
     if set_args(subquery) - _WITHIN or len(subquery.expressions) != 1:
         return False
     item = subquery.expressions[0].unalias()
@@ -126,7 +125,7 @@ def _is_of_aggregates(subquery: exp.Select, binder: Binder) -> bool:
 def _same_tables(
     analysis: Analysis, subquery: exp.Select, tables: list[TableRef]
 ) -> dict[TableRef, TableRef] | None:
-    """The table of the query around for each of the subquery's; None if one is not there, or not once."""
+    """Map the subquery's tables to the outer query's. Return None unless each occurs there exactly once."""
     own = tables_of(analysis, subquery)
     if not own or not are_inner(subquery.args.get("joins") or []):
         return None
@@ -146,7 +145,7 @@ def _keys(
     moved: dict[TableRef, TableRef],
     others: list[exp.Expr],
 ) -> list[exp.Column] | None:
-    """What the subquery is correlated by; None unless the join around has just its rows for each value of these."""
+    """Return the correlation keys, or None unless the outer query joins exactly the subquery's rows for each."""
     inside = set(moved.values())
     needed: list[exp.Expr] = []
     keys: list[exp.Column] = []
@@ -172,14 +171,14 @@ def _keys(
 def _columns_around(
     analysis: Analysis, select: exp.Select, subquery: exp.Select, condition: exp.Expr, inside: set[TableRef]
 ) -> list[exp.Column] | None:
-    """The columns of the query around that a condition of the subquery uses; None if one is not certain."""
+    """Return the outer columns in a condition of the subquery, or None if any name is uncertain."""
     if condition.find(*OPAQUE) is not None:
         return None
     found: list[exp.Column] = []
     for column in condition.find_all(exp.Column):
         if owner(analysis, subquery, column) is not None:
             continue
-        # A name that the subquery has, in whatever sense, would mean that.
+        # A table or column of the subquery would shadow the outer name.
         if any(has_column(ref, column.name) for ref in analysis.refs_of(subquery)) and not column.table:
             return None
         if any(ref.name.lower() == column.table.lower() for ref in analysis.refs_of(subquery)):
@@ -198,7 +197,7 @@ def _located(
     expression: exp.Expr,
     moved: dict[TableRef, TableRef],
 ) -> exp.Expr:
-    """An expression of `scope` with every column named by its table in the query around."""
+    """Return an expression of `scope` with every column qualified by its table in the outer query."""
 
     def located(node: exp.Expr) -> exp.Expr:
         if not isinstance(node, exp.Column):
@@ -212,7 +211,7 @@ def _located(
 
 
 def _is_among(condition: exp.Expr, others: list[exp.Expr]) -> bool:
-    """Whether a condition is one of these; an equality may stand the other way round."""
+    """Return whether `others` contains the condition. The sides of an equality may be swapped."""
     turned = (
         exp.EQ(this=condition.right, expression=condition.left) if isinstance(condition, exp.EQ) else None
     )
@@ -222,7 +221,7 @@ def _is_among(condition: exp.Expr, others: list[exp.Expr]) -> bool:
 def _written_anew(
     analysis: Analysis, select: exp.Select, candidate: _Candidate, binder: Binder
 ) -> exp.Select | None:
-    """The SELECT over a derived table that has the window; None if a name in it is not certain."""
+    """Rewrite the SELECT over a derived table that computes the window. Return None if any name is uncertain."""
     item = candidate.subquery.expressions[0].unalias()
     for mean in item.find_all(exp.Avg):
         described = binder.describe(select_of(list(candidate.moved), [mean.this], []).sql(dialect=DIALECT))
@@ -272,7 +271,7 @@ def _written_anew(
 
 
 def _sorts_by_plain_names(order: exp.Expr | None, aliases: set[str]) -> bool:
-    """Whether each name of a result column in an ORDER BY is a key by itself: elsewhere it may mean a column, too."""
+    """Return whether ORDER BY uses aliases only as bare keys. In an expression they may mean table columns."""
     items = order.expressions if order is not None else []
     return not any(
         column is not item.this and not column.table and column.name.lower() in aliases
@@ -283,7 +282,7 @@ def _sorts_by_plain_names(order: exp.Expr | None, aliases: set[str]) -> bool:
 
 @dataclass(slots=True)
 class _Derived:
-    """The derived table, called `alias`, and the columns that it must have; None once a name was not certain."""
+    """This class collects the columns of the derived table `alias`. An uncertain name sets `columns` to None."""
 
     analysis: Analysis
     select: exp.Select
@@ -291,7 +290,7 @@ class _Derived:
     columns: dict[tuple[TableRef, str], tuple[exp.Column, str]] | None
 
     def outside(self, expression: exp.Expr, aliases: set[str] | frozenset[str] = frozenset()) -> exp.Expr:
-        """An expression of the SELECT over the derived table. aliases: names that mean a result column first."""
+        """Rewrite an expression to read the derived table. Names in `aliases` keep referring to result columns."""
         if expression.find(*OPAQUE, exp.Star) is not None and not _counts_only(expression):
             self.columns = None
 
@@ -312,7 +311,7 @@ class _Derived:
 
 
 def _counts_only(expression: exp.Expr) -> bool:
-    """Whether each star of an expression is that of `count(*)`."""
+    """Return whether an expression has no opaque nodes, and no star outside `count(*)`."""
     stars = list(expression.find_all(exp.Star))
     opaque = expression.find(*OPAQUE) is not None
     return not opaque and all(isinstance(star.parent, exp.Count) for star in stars)

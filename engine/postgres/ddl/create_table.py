@@ -1,10 +1,10 @@
-"""What PostgreSQL has in a CREATE TABLE and DuckDB lacks: columns that number their rows, and types of its own.
+"""This module emulates what DuckDB's CREATE TABLE lacks: serial columns and PostgreSQL's types.
 
-SERIAL and GENERATED … AS IDENTITY become a default that draws from a sequence of the column's own
-(`serial_columns.py`). A column that is GENERATED … STORED is computed when it is read. An UNLOGGED table is as durable
-as any other.
-Leaves to others: what the types are (`duckraft.engine.parser.declared_types`), casts to such types
-(`duckraft.engine.postgres.pg_catalog`), the rest of the table (the engine).
+SERIAL and GENERATED … AS IDENTITY become a default that uses the column's own sequence (`serial_columns.py`). A
+GENERATED … STORED column is computed when it is read. An UNLOGGED table is as durable as any other.
+
+`duckraft.engine.parser.declared_types` defines the types, and `duckraft.engine.postgres.pg_catalog` handles casts to
+them. The engine handles the rest of the table.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ from .serial_columns import Numbering, give_sequence, identity_at, make_sequence
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """A part of the text that DuckDB does not know. type: what takes its place, if it is a type or STORED.
+    """A `_Part` is a span of the statement that DuckDB does not understand.
 
-    numbering: how the column numbers its rows.
+    `type` replaces the span if it is a type or STORED. `numbering` is set for a serial or identity column.
     """
 
     column: str
@@ -43,7 +43,7 @@ class _Part:
 
 
 class CreateTable(Statement):
-    """A CREATE TABLE with such parts. name: of the table. is_there: it exists already, and nothing is to be made."""
+    """This is an emulated CREATE TABLE. `is_there` means that the table `name` exists, so nothing is created."""
 
     kind = StatementKind.CREATE_TABLE
 
@@ -57,7 +57,7 @@ class CreateTable(Statement):
         self._is_there = is_there
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Make the sequences, then the table, which is given them."""
+        """Create the sequences and then the table, and make the table their owner."""
         refuse_parameters(parameters)
         numbered = {part: part.numbering for part in self._parts if part.numbering is not None}
         if self._is_there or not numbered:
@@ -89,7 +89,7 @@ class CreateTable(Statement):
 
 
 def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
-    """The CREATE TABLE in `sql`, if it has parts that only PostgreSQL knows."""
+    """Return the emulation of a CREATE TABLE, or None if `sql` needs none."""
     words = Words(sql, "")
     words.take("CREATE")
     words.take("OR", "REPLACE")
@@ -116,7 +116,7 @@ def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def _own_parts(lexemes: list[Lexeme], opening: int) -> Iterator[_Part]:
-    """What numbers rows or computes values, of the columns behind the parenthesis at index `opening`."""
+    """Yield the SERIAL, IDENTITY and STORED parts of the column list that starts at index `opening`."""
     for first, end in arguments(lexemes, opening):
         for index in outermost(lexemes, first + 1, end):
             column, lexeme = lexemes[first].identifier, lexemes[index]

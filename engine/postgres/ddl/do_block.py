@@ -1,11 +1,10 @@
-"""DO, as migrations write it: definitions, and what to do where something is there already.
+"""This module emulates the DO blocks that migrations use for conditional DDL.
 
     DO $$ BEGIN CREATE TYPE mood AS ENUM ('ok'); EXCEPTION WHEN duplicate_object THEN null; END $$
     DO $$ BEGIN IF NOT EXISTS (SELECT …) THEN CREATE TYPE mood AS ENUM ('ok'); END IF; END $$
 
-Promises: an error undoes all that the block has done, also one that it handles; unless it is about roles or
-rights.
-There is no more of PL/pgSQL than this and ELSE: the rest is refused by name, before anything runs.
+An error, even a handled one, rolls back the whole block, unless the block changes roles or privileges. Apart from these
+forms, ELSIF and ELSE, all PL/pgSQL is rejected by name before anything runs.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ _CONDITIONS = {
     "invalid_table_definition": frozenset({"42P16"}),
     "feature_not_supported": frozenset({"0A000"}),
 }
-"""The SQLSTATEs of each condition. What is there already is one matter: DuckDB does not always say what it is."""
+"""This maps conditions to SQLSTATEs. All duplicates share one set, as DuckDB does not always distinguish them."""
 _OTHERS = frozenset({""})
 _OF_PLPGSQL = frozenset(
     {
@@ -71,7 +70,7 @@ _OF_PLPGSQL = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class _Branch:
-    """Steps that are taken if the condition, an expression, holds, and those that are taken otherwise."""
+    """A branch runs `steps` if the expression `condition` is true, and `otherwise` if not."""
 
     condition: str
     steps: tuple[_Step, ...]
@@ -82,7 +81,7 @@ _Step = str | _Branch
 
 
 class DoBlock(Statement):
-    """One DO. find: gives a statement that only PostgreSQL has. handlers: steps for errors of these SQLSTATEs."""
+    """This is a DO block. `find` recognizes emulated statements, and `handlers` pairs SQLSTATEs with their steps."""
 
     kind = StatementKind.CREATE_DEFINITION
 
@@ -99,16 +98,16 @@ class DoBlock(Statement):
         self._handlers = handlers
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Take the steps."""
+        """Execute the block."""
         refuse_parameters(parameters)
         texts = _texts(self._steps + tuple(step for _, steps in self._handlers for step in steps))
-        # Statements about roles are in no transaction.
+        # Statements on roles are not transactional.
         is_apart = any(classify(text).kind is StatementKind.ACCESS for text in texts)
         try:
             with nullcontext() if is_apart else self._state.as_one():
                 self._take_handled()
         except Error as error:
-            error.position = None  # In the block, not in the client's text.
+            error.position = None  # The position refers to a step, not to the client's text.
             raise
         return Result((), "DO")
 
@@ -140,13 +139,13 @@ class DoBlock(Statement):
 
 
 def _texts(steps: tuple[_Step, ...]) -> Iterator[str]:
-    """The statements that may run."""
+    """Yield the statements of all branches."""
     for step in steps:
         yield from (step,) if isinstance(step, str) else _texts(step.steps + step.otherwise)
 
 
 def find_do(state: PostgresClient, sql: str, find: Callable[[str], Statement | None]) -> Statement:
-    """The DO in `sql`. Raises ProgrammingError, and NotSupportedError for more of PL/pgSQL than there is."""
+    """Parse a DO block. Raises ProgrammingError, or NotSupportedError for unsupported PL/pgSQL."""
     words = Words(sql, _USAGE)
     words.expect("DO")
     _take_language(words)
@@ -176,7 +175,7 @@ def _take_language(words: Words) -> None:
 
 
 def _steps(words: Words, body: str) -> Iterator[_Step]:
-    """Those that come next, up to what ends them."""
+    """Parse steps up to the keyword that ends them."""
     while words.next is not None and words.next.upper not in ("EXCEPTION", "END", "WHEN", "ELSE", "ELSIF"):
         if words.take("NULL"):
             words.expect(";")
@@ -190,7 +189,7 @@ def _steps(words: Words, body: str) -> Iterator[_Step]:
 
 
 def _branch(words: Words, body: str) -> _Branch:
-    """What stands behind an IF or an ELSIF, up to END IF."""
+    """Parse what follows an IF or ELSIF, up to END IF."""
     condition = _text_until(words, body, "THEN")
     steps = tuple(_steps(words, body))
     if words.take("ELSIF"):
@@ -199,7 +198,7 @@ def _branch(words: Words, body: str) -> _Branch:
 
 
 def _checked(step: str) -> str:
-    """A statement of SQL. Raises NotSupportedError for one that gives a variable a value."""
+    """Return an SQL statement unchanged. Raises NotSupportedError if it assigns to a variable."""
     reader = Reader(step)
     if reader.symbol(1) in (":=", "=", ":"):
         raise NotSupportedError("assignment is not supported in a DO block", hint=_HINT)
@@ -209,7 +208,7 @@ def _checked(step: str) -> str:
 
 
 def _handler(words: Words, body: str) -> tuple[frozenset[str], tuple[_Step, ...]]:
-    """What stands behind a WHEN."""
+    """Parse one WHEN clause into its SQLSTATEs and steps."""
     words.expect("WHEN")
     states: frozenset[str] = frozenset()
     while True:
@@ -227,7 +226,7 @@ def _handler(words: Words, body: str) -> tuple[frozenset[str], tuple[_Step, ...]
 
 
 def _text_until(words: Words, body: str, end: str) -> str:
-    """The text up to this word or symbol outside of parentheses, which is stepped over. Raises ProgrammingError."""
+    """Return the text up to the token `end` outside parentheses, and skip that token. Raises ProgrammingError."""
     start, depth = words.position - 1, 0
     while words.next is not None:
         lexeme = words.next
@@ -240,6 +239,6 @@ def _text_until(words: Words, body: str, end: str) -> str:
 
 
 def _refuse(words: Words) -> None:
-    """Raise NotSupportedError for what comes next."""
+    """Raise NotSupportedError for the next token."""
     word = "" if words.next is None else words.next.text
     raise NotSupportedError(f"{word.upper()} is not supported in a DO block", hint=_HINT)

@@ -1,4 +1,4 @@
-"""CREATE EXTENSION and DROP EXTENSION, of those that are built in: migrations say so before they call a function."""
+"""This module accepts CREATE and DROP EXTENSION for built-in extensions, which migrations run before using them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _USAGE = (
 
 
 def find_extension(state: PostgresClient, sql: str) -> Statement | None:
-    """Either in `sql`; None for another statement. Raises errors.Error for an extension that is not there."""
+    """Parse a CREATE or DROP EXTENSION, or return None. Raises errors.Error for an unavailable extension."""
     words = Words(sql, _USAGE)
     verb = words.take_one("CREATE", "DROP")
     if not words.take("EXTENSION"):

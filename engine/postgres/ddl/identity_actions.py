@@ -1,9 +1,9 @@
-"""What an ALTER TABLE does to a column that is an identity, and to the sequence of a column that it drops.
+"""This module alters identity columns, and drops the sequence of a dropped column.
 
     ALTER COLUMN id DROP IDENTITY [IF EXISTS]
     ALTER COLUMN id SET GENERATED ALWAYS SET INCREMENT BY 2 RESTART WITH 100
 
-Leaves to others: the transaction around it (`alter_table.py`), options of sequences (the engine).
+`alter_table.py` provides the transaction, and the engine interprets the sequence options.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _OPTIONS = frozenset({"GENERATED", "INCREMENT", "START", "MINVALUE", "MAXVALUE",
 
 @dataclass(frozen=True, slots=True)
 class IdentityAction:
-    """generated: `ALWAYS` or `BY DEFAULT`; empty if that stays. options: as ALTER SEQUENCE takes them."""
+    """`generated` is `ALWAYS`, `BY DEFAULT`, or empty for no change. `options` is passed to ALTER SEQUENCE."""
 
     drops: bool = False
     if_exists: bool = False
@@ -32,10 +32,10 @@ class IdentityAction:
     options: str = ""
 
     def run(self, state: PostgresClient, name: tuple[str, ...], column: str) -> None:
-        """Do it to a column of the table of this name. Raises errors.Error."""
+        """Apply the action to a column of the table `name`. Raises errors.Error."""
         table, sequence = table_named(state.session.context, name), own_sequence(state, name, column)
         if table is None or sequence is None or not sequence.identity:
-            # This says so if the table or the column is not there at all.
+            # This query raises the proper error if the table or column does not exist.
             state.run(
                 f"SELECT {quote_identifier(column)} FROM {'.'.join(map(quote_identifier, name))} LIMIT 0"
             ).close()
@@ -54,7 +54,7 @@ class IdentityAction:
 
 
 def identity_action(reader: Reader, start: int) -> IdentityAction | None:
-    """The one that begins at this index, behind the name of its column; None for another action."""
+    """Parse the identity action at `start`, after the column name. Return None for any other action."""
     words = [lexeme.upper or lexeme.text for lexeme in reader.lexemes[start : reader.end]]
     if words in (["DROP", "IDENTITY"], ["DROP", "IDENTITY", "IF", "EXISTS"]):
         return IdentityAction(drops=True, if_exists=len(words) > 2)
@@ -68,7 +68,7 @@ def identity_action(reader: Reader, start: int) -> IdentityAction | None:
 
 
 def own_sequence(state: PostgresClient, name: tuple[str, ...], column: str) -> Sequence | None:
-    """The one from which a column draws, if its table owns it. Raises errors.Error."""
+    """Return the sequence of a column's default if its table owns it, or else None. Raises errors.Error."""
     context = state.session.context
     state.session.catch_up()
     table = table_named(context, name)
@@ -79,7 +79,7 @@ def own_sequence(state: PostgresClient, name: tuple[str, ...], column: str) -> S
 
 
 def drop_unused(state: PostgresClient, sequence: Sequence) -> None:
-    """Drop a sequence whose column is gone, unless another one draws from it. Raises errors.Error."""
+    """Drop a sequence unless a column default still uses it. Raises errors.Error."""
     gateway = state.session.context.gateway
     state.session.catch_up()
     drawn = (

@@ -1,9 +1,10 @@
-"""PostgreSQL's forms of CREATE INDEX, and ALTER INDEX … RENAME.
+"""This module emulates PostgreSQL's forms of CREATE INDEX, and ALTER INDEX … RENAME.
 
-An index without a name gets the one that PostgreSQL would give it. What only tunes an index is dropped: CONCURRENTLY,
-operator classes, INCLUDE, storage parameters. DuckDB forgets the order of the keys and has no condition, so both are
-kept as options of the index, from which the catalog shows them.
-Promises: an index that DuckDB cannot build is skipped with a warning, unless it is unique: it changes no result.
+An unnamed index gets the name that PostgreSQL would give it. Tuning clauses are dropped: CONCURRENTLY, operator
+classes, INCLUDE and storage parameters. DuckDB forgets the sort order of keys and has no partial indexes, so both are
+stored as index options for the catalog to show.
+
+A non-unique index that DuckDB cannot build is skipped with a warning, since it affects no result.
 """
 
 from __future__ import annotations
@@ -32,10 +33,10 @@ _RENAME_USAGE = "ALTER INDEX [IF EXISTS] name RENAME TO new_name"
 
 @dataclass(frozen=True, slots=True)
 class _Index:
-    """sql: without what DuckDB lacks. name_at: the offset at which a missing name belongs; 0 if it has one.
+    """This is a parsed CREATE INDEX, whose `sql` omits the clauses that DuckDB lacks.
 
-    stem: that name, unless another index has it. options_at: the offset at which the options belong. skipped: why the
-    index is not built; empty if it is.
+    `name_at` is the offset for a generated name, or 0 if the index is named. `stem` is that name, unless it is taken.
+    `options_at` is the offset for the options. `skipped` is the reason why the index is not built, or empty.
     """
 
     sql: str
@@ -48,7 +49,7 @@ class _Index:
 
 
 class CreateIndex(Statement):
-    """A CREATE INDEX with such parts."""
+    """This is an emulated CREATE INDEX."""
 
     kind = StatementKind.CREATE_INDEX
 
@@ -90,7 +91,7 @@ class CreateIndex(Statement):
 
 
 def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
-    """The CREATE INDEX in `sql`; None for another statement, and for one that DuckDB takes as it is."""
+    """Return the emulation of a CREATE INDEX, or None if `sql` needs none."""
     reader = Reader(sql)
     is_unique = reader.word(1) == "UNIQUE"
     on = reader.find(0, "ON") if reader.word(1 + is_unique) == "INDEX" else None
@@ -123,7 +124,7 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
     where = reader.find(closing, "WHERE")
     condition = None if where is None or is_unique else reader.piece(where + 1, reader.end)
     if where is not None and condition is not None and _has_json(reader, where, reader.end):
-        unused.append((where, reader.end))  # DuckDB could not check it, and it is only shown.
+        unused.append((where, reader.end))  # DuckDB could not check the predicate, which is only shown.
     kept = IndexOptions.of(sql)
     options = IndexOptions(
         kept.orders or IndexOptions.orders_of([_order(reader, *key) for key in keys]),
@@ -171,7 +172,7 @@ def _order(reader: Reader, first: int, last: int) -> list[str]:
 
 
 class RenameIndex(Statement):
-    """ALTER INDEX … RENAME TO. DuckDB renames no index, so it is dropped and built again, in one transaction."""
+    """DuckDB cannot rename an index, so ALTER INDEX … RENAME TO rebuilds it in one transaction."""
 
     kind = StatementKind.ALTER
 
@@ -184,7 +185,7 @@ class RenameIndex(Statement):
         self._if_exists = if_exists
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Rename it."""
+        """Rename the index."""
         refuse_parameters(parameters)
         found = self._described(self._name)
         if found is None:
@@ -199,7 +200,7 @@ class RenameIndex(Statement):
         return Result((), "ALTER INDEX")
 
     def _described(self, name: tuple[str, ...]) -> tuple[object, ...] | None:
-        """The definition of an index, its comment, and whether it belongs to a constraint."""
+        """Return an index's definition, its comment and whether it backs a constraint, or None if it is missing."""
         query = (
             "SELECT pg_get_indexdef(oid), obj_description(oid),"
             " oid IN (SELECT conindid FROM pg_constraint WHERE contype <> 'f')"
@@ -208,7 +209,7 @@ class RenameIndex(Statement):
         return next(iter(self._state.run(query).fetchall()), None)
 
     def _pass_over(self) -> None:
-        """Raise ProgrammingError for an index that is not there, unless there is nothing to do."""
+        """Raise ProgrammingError for a missing index, unless there is nothing to do."""
         # A primary key without a name of its own follows its table's name. Rails renames it after the table.
         renamed = (
             self._described((*self._name[:-1], self._new_name)) if self._name[-1].endswith("_pkey") else None
@@ -237,7 +238,7 @@ def _written(name: tuple[str, ...]) -> str:
 
 
 def find_alter_index(state: PostgresClient, sql: str) -> Statement | None:
-    """The ALTER INDEX in `sql`; None for another statement. Raises errors.Error."""
+    """Parse an ALTER INDEX, or return None for any other statement. Raises errors.Error."""
     words = Words(sql, _RENAME_USAGE)
     if not words.take("ALTER", "INDEX"):
         return None

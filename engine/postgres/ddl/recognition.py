@@ -62,11 +62,11 @@ _OF_SEQUENCE = re.compile(r"\bas\s+(?:smallint|integer|bigint)\b|\bcache\s+\d+\b
 
 
 _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGNORECASE)
-"""No table has others that inherit from it."""
+"""ONLY has no effect, because there is no table inheritance."""
 
 
 def without_defaults(sql: str) -> str:
-    """A definition without words that change nothing, such as LOCAL of a temporary table."""
+    """Return DDL without the words that have no effect, such as LOCAL for a temporary table."""
     if _SEQUENCE.match(sql):
         return _OF_SEQUENCE.sub(lambda found: " " * len(found[0]), sql)
     if found := _ONLY.match(sql) or _CONCURRENTLY.match(sql):
@@ -74,6 +74,6 @@ def without_defaults(sql: str) -> str:
     found = _TEMPORARY.match(sql)
     if found is None:
         return sql
-    if found[1]:  # Blanks take its place, so that positions of errors are those in the client's text.
+    if found[1]:  # Replace the word with blanks, so that error positions match the client's text.
         sql = sql[: found.start(1)] + " " * len(found[1]) + sql[found.end(1) :]
     return sql

@@ -1,9 +1,10 @@
-"""DROP SEQUENCE as PostgreSQL means it, and renaming a sequence.
+"""This module emulates PostgreSQL's DROP SEQUENCE, and the renaming of a sequence.
 
-Promises: no table is dropped, as it would be by DuckDB's CASCADE. CASCADE drops the defaults that draw from the
-sequence; that a table owns it is no hindrance, unless it is that of an identity column. A renamed sequence goes on
-with its next value, and the defaults that drew from it follow.
-Leaves to others: a sequence that no table owns, for a client that speaks DuckDB's SQL.
+CASCADE drops the defaults that use the sequence, and never a table as DuckDB's would. An owned sequence can be dropped
+unless it belongs to an identity column. A renamed sequence continues with its next value, and the defaults that use it
+are updated.
+
+In DuckDB's dialect, dropping an unowned sequence is left to the engine.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from .serial_columns import drop_sequence, give_sequence, name_of
 
 
 class DropSequence(Statement):
-    """One of a sequence of the catalog."""
+    """This is a DROP SEQUENCE with PostgreSQL's semantics."""
 
     kind = StatementKind.DROP
 
@@ -53,7 +54,7 @@ class DropSequence(Statement):
         return Result((), "DROP SEQUENCE")
 
     def _without_defaults(self, sequence: Sequence) -> list[str]:
-        """The statements that drop them. Raises ProgrammingError if they must stay."""
+        """Return statements that drop the defaults using a sequence. Raises ProgrammingError if they must stay."""
         drawing = _drawing(self._state, sequence)
         if drawing and (sequence.identity or not self._cascades):
             table, column = drawing[0]
@@ -72,7 +73,7 @@ class DropSequence(Statement):
 
 
 class RenameSequence(Statement):
-    """DuckDB renames no sequence, so a new one takes its place, in one transaction."""
+    """DuckDB cannot rename a sequence, so this statement replaces it with a new one, in one transaction."""
 
     kind = StatementKind.ALTER
 
@@ -82,7 +83,7 @@ class RenameSequence(Statement):
         self._new_name = new_name
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Rename it."""
+        """Rename the sequence."""
         refuse_parameters(parameters)
         state = self._state
         sequence = sequence_named(state.session.context, self._name)
@@ -111,7 +112,7 @@ class RenameSequence(Statement):
 
 
 def _drawing(state: PostgresClient, sequence: Sequence) -> list[tuple[Table, str]]:
-    """The columns whose defaults draw from a sequence."""
+    """Return the columns whose defaults use a sequence."""
     gateway = state.session.context.gateway
     return [
         (table, column)
@@ -122,7 +123,7 @@ def _drawing(state: PostgresClient, sequence: Sequence) -> list[tuple[Table, str
 
 
 def find_rename_sequence(state: PostgresClient, sql: str) -> Statement | None:
-    """ALTER SEQUENCE … RENAME TO, or the same by ALTER TABLE; None for another statement. Raises ProgrammingError."""
+    """Parse an ALTER SEQUENCE or ALTER TABLE that renames a sequence, or return None. Raises ProgrammingError."""
     words = Words(sql, "ALTER SEQUENCE [IF EXISTS] name RENAME TO new_name")
     if not (words.take("ALTER", "SEQUENCE") or words.take("ALTER", "TABLE")):
         return None
@@ -145,7 +146,7 @@ def find_rename_sequence(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def find_drop_sequence(state: PostgresClient, sql: str) -> Statement | None:
-    """The DROP SEQUENCE in `sql`; None for another statement. Raises ProgrammingError."""
+    """Parse a DROP SEQUENCE, or return None for any other statement. Raises ProgrammingError."""
     words = Words(sql, "DROP SEQUENCE [IF EXISTS] name [CASCADE]")
     if not words.take("DROP", "SEQUENCE"):
         return None

@@ -1,8 +1,8 @@
-"""Columns that number their rows: SERIAL, and GENERATED … AS IDENTITY with the options of its sequence.
+"""This module parses SERIAL and GENERATED … AS IDENTITY columns, and manages their sequences.
 
-Each draws from a sequence of its own, named as PostgreSQL names it, which its table owns.
-Leaves to others: the default that draws from it (`create_table.py`, `alter_table.py`), refusing values where it is
-GENERATED ALWAYS (`duckraft.engine.postgres.dialect.additions.identities`).
+Each such column has its own sequence, which is named as in PostgreSQL and owned by the table. `create_table.py` and
+`alter_table.py` set the column default. `duckraft.engine.postgres.dialect.additions.identities` rejects explicit values
+for GENERATED ALWAYS.
 """
 
 from __future__ import annotations
@@ -33,10 +33,10 @@ _CACHE = re.compile(r"\bcache\s+\d+|\bas\s+(?:smallint|integer|bigint)\b", re.IG
 
 @dataclass(frozen=True, slots=True)
 class Numbering:
-    """What says so, from `start` to `end` of the text.
+    """This is a SERIAL type or an IDENTITY clause, from `start` to `end` of the text.
 
-    type: what takes its place, for a SERIAL. options: of the sequence. sequence: its name, if the text gives it one.
-    identity: `ALWAYS` or `BY DEFAULT`; empty for a SERIAL.
+    `type` is the integer type that replaces a SERIAL. `options` and `sequence` are the sequence's options and name, if
+    given. `identity` is `ALWAYS`, `BY DEFAULT`, or empty for a SERIAL.
     """
 
     start: int
@@ -48,13 +48,13 @@ class Numbering:
 
 
 def serial_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
-    """The SERIAL that stands as a type at `index`."""
+    """Parse the SERIAL type at `index`, or return None."""
     kind = _NUMBERS.get(lexemes[index].upper) if index < len(lexemes) else None
     return None if kind is None else Numbering(lexemes[index].start, lexemes[index].end, kind)
 
 
 def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
-    """The GENERATED … AS IDENTITY that begins at `index`."""
+    """Parse the GENERATED … AS IDENTITY clause at `index`, or return None."""
     for identity in _IDENTITIES:
         behind = index + len(identity)
         if [one.upper for one in lexemes[index:behind]] == identity:
@@ -63,7 +63,7 @@ def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
 
 
 def _identity(lexemes: list[Lexeme], start: int, behind: int) -> Numbering:
-    """Options of the sequence may stand in parentheses at the index behind its words."""
+    """Parse an identity clause, including the sequence options in parentheses that may follow its keywords."""
     closing = matching_parenthesis(lexemes, behind) if lexemes[behind : behind + 1] else None
     if closing is None or lexemes[behind].text != "(":
         return Numbering(lexemes[start].start, lexemes[behind - 1].end)
@@ -85,10 +85,10 @@ def make_sequence(
     *,
     is_temporary: bool = False,
 ) -> str:
-    """Make the sequence of a column; its name as it is written in SQL. Raises errors.Error."""
+    """Create a column's sequence and return its quoted name. Raises errors.Error."""
     *schema, last = home_of(state, table)
     context = state.session.context
-    if is_temporary:  # No table owns it: the next one of this name takes it.
+    if is_temporary:  # The sequence has no owner, so the next table of this name replaces it.
         name = quote_identifier(f"{last}_{column}_seq")
         state.run(f"CREATE OR REPLACE TEMP SEQUENCE {name} {numbering.options}")
         return name
@@ -103,17 +103,17 @@ def make_sequence(
 
 
 def give_sequence(state: PostgresClient, sequence: str, table: str, identity: str) -> None:
-    """Have a table own a sequence; both as they are written in SQL. identity: as in `Numbering`."""
+    """Make a table the owner of a sequence. Both names must be quoted, and `identity` is as in `Numbering`."""
     state.run(f"ALTER SEQUENCE {sequence} OWNED BY {table}{identity and ' GENERATED '}{identity}")
 
 
 def drop_sequence(state: PostgresClient, sequence: Sequence) -> None:
-    """Drop one from which no column draws any more, whoever owns it. Raises errors.Error."""
+    """Drop a sequence that no column uses any more, even if a table owns it. Raises errors.Error."""
     if sequence.owner is not None:
         state.run(f"ALTER SEQUENCE {name_of(sequence)} OWNED BY NONE")
     state.run(f"DROP SEQUENCE {name_of(sequence)}")
 
 
 def name_of(known: Sequence | Table) -> str:
-    """As it is written in SQL."""
+    """Return the quoted, schema-qualified name."""
     return f"{quote_identifier(known.schema)}.{quote_identifier(known.name)}"

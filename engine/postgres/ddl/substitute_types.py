@@ -1,9 +1,9 @@
-"""Types that DuckDB lacks, in DDL: `inet`, composite types and the like become text, a domain its base type.
+"""This module replaces types that DuckDB lacks in DDL, so that a PostgreSQL dump loads with all its rows.
 
-A numeric with more than 38 digits becomes a narrower one.
-So a dump of a PostgreSQL application loads with all its rows.
-Promises: each substitution is reported as a warning that says what is lost. A dump hides mere notices.
-Leaves to others: casts to such types (`duckraft.engine.postgres.dialect.additions.missing_types`).
+`inet`, composite types and the like become text, a domain becomes its base type, and a numeric with more than 38 digits
+becomes a narrower one. Each substitution causes a warning that says what is lost, since a dump suppresses notices.
+
+`duckraft.engine.postgres.dialect.additions.missing_types` handles casts to such types.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _AS_TEXT = (
 
 
 class Substitute(Statement):
-    """A statement that runs as another one. tag: that of the client's."""
+    """A `Substitute` runs `sql` in place of the client's statement, and reports the original command `tag`."""
 
     def __init__(self, state: PostgresClient, sql: str, tag: str, warning: Notice | None = None) -> None:
         self.kind = classify(sql).kind
@@ -39,7 +39,7 @@ class Substitute(Statement):
         self._warning = warning
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Run the other one."""
+        """Run the substitute, and send the warning if there is one."""
         refuse_parameters(parameters)
         self._state.run(self._sql).close()
         if self._warning is not None:
@@ -48,7 +48,7 @@ class Substitute(Statement):
 
 
 def find_type(state: PostgresClient, sql: str) -> Statement | None:
-    """A statement about a domain, or the CREATE TYPE of a composite or range type. Raises NotSupportedError."""
+    """Return the emulation of DDL for a domain, composite or range type, or None. Raises NotSupportedError."""
     reader = Reader(sql)
     at = 2 if reader.word(0) == "COMMENT" else 1
     found = name_at(reader.lexemes, at + 1)
@@ -101,7 +101,7 @@ def _base_type(state: PostgresClient, reader: Reader, start: int) -> str:
 
 
 def with_substitute_types(state: PostgresClient, sql: str) -> str:
-    """A CREATE TABLE or ALTER TABLE with such columns as text; any other statement as it is."""
+    """Replace unsupported column types in a CREATE or ALTER TABLE. Return other statements unchanged."""
     reader = Reader(sql)
     edits = [
         edit
@@ -121,7 +121,7 @@ def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> It
     name, behind = found[0][-1].lower(), found[1]
     first, last = reader.lexemes[start].start, reader.lexemes[behind - 1].end
     if _definition(state, name).endswith(f" AS {NUMERIC}"):
-        yield Edit(first, last, "numeric")  # A domain over it: more decimals are refused, not rounded.
+        yield Edit(first, last, "numeric")  # A domain over numeric must also reject excess decimals.
     if not _is_missing(state, name):
         return
     yield Edit(first, last, "text".ljust(last - first))
@@ -156,7 +156,7 @@ def _is_missing(state: PostgresClient, name: str) -> bool:
 
 
 def _definition(state: PostgresClient, name: str) -> str:
-    """That of a user's type of this name; empty if there is none."""
+    """Return the DDL of the user-defined type `name`, or an empty string if there is none."""
     definitions = state.session.context.gateway.catalog.definitions
     return next((one.sql for one in definitions if one.kind == "TYPE" and one.name.lower() == name), "")
 

@@ -1,4 +1,4 @@
-"""PostgreSQL's text of an array, such as `{a,"b c",NULL}`, and DuckDB's list literal."""
+"""This module converts PostgreSQL's array text, such as `{a,"b c",NULL}`, to DuckDB's list literal."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
 
 def listed(items: Iterable[str | None]) -> str:
-    """A list of texts."""
+    """Return a DuckDB list literal of strings."""
     return f"[{', '.join('NULL' if item is None else quote_string(item) for item in items)}]"
 
 
 def array_items(text: str) -> list[str | None] | None:
-    """The items in the text of a one-dimensional array; None if it is no such text."""
+    """Parse the text of a one-dimensional array. Return None for any other text."""
     text = text.strip()
     if not (text.startswith("{") and text.endswith("}")):
         return None

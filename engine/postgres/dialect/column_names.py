@@ -1,6 +1,6 @@
-"""Names the unaliased columns of SELECT and RETURNING as PostgreSQL does: after a function, or after what is cast.
+"""This module names unaliased result columns as PostgreSQL does: after a function, or the operand of a cast.
 
-DuckDB takes the expression's text, which after rewriting is not even what the client wrote.
+DuckDB uses the expression's text, which after rewriting is not even what the client wrote.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from ...types import quote_identifier
 from .operands import is_column
 
 LISTS = ("SELECT", "RETURNING")
-"""The words that start a list of result columns."""
+"""These keywords start a list of result columns."""
 _BEHIND = frozenset(
     {
         "FROM",
@@ -33,7 +33,7 @@ _BEHIND = frozenset(
 )
 _VALUES = frozenset({"CURRENT_USER", "SESSION_USER", "CURRENT_ROLE", "CURRENT_CATALOG", "CURRENT_SCHEMA"})
 _MORE_OF_TYPES = {"PRECISION": 1, "VARYING": 1, "WITH": 3, "WITHOUT": 3}
-"""How many words of a type begin with this one, behind its first."""
+"""This maps a word that continues a type name to the number of words in that continuation."""
 _NO_FUNCTIONS = frozenset(
     {"CASE", "EXISTS", "CAST", "TRY_CAST", "ROW", "ARRAY", "NOT", "IN", "ANY", "ALL", "DISTINCT"}
 )
@@ -58,16 +58,16 @@ _OPENING, _CLOSING = frozenset("(["), frozenset(")]")
 
 
 def column_names(sql: str, names: Sequence[str]) -> Sequence[str]:
-    """What PostgreSQL calls the columns of a query. names: what DuckDB calls them."""
+    """Return PostgreSQL's names for the columns of a query, given DuckDB's `names`."""
     if not any("(" in name for name in names):
         return names
     lexemes = significant(sql)
     depth = 0
     for index, lexeme in enumerate(lexemes):
         depth += (lexeme.text == "(") - (lexeme.text == ")")
-        if lexeme.upper == "SELECT" and depth in (0, index):  # Or nothing but parentheses stands before it.
+        if lexeme.upper == "SELECT" and depth in (0, index):  # Leading parentheses do not count.
             items = list(select_items(lexemes, index + 1))
-            if len(items) != len(names):  # There is a star among them.
+            if len(items) != len(names):  # The select list contains a star.
                 return names
             return [
                 (_name(lexemes, *item) if "(" in name else "") or name
@@ -77,7 +77,7 @@ def column_names(sql: str, names: Sequence[str]) -> Sequence[str]:
 
 
 def named(lexemes: list[Lexeme]) -> Iterator[tuple[int, str]]:
-    """(offset, text): what is to be put in at the ends of items of select lists."""
+    """Yield the offset and text of each alias to append to a select list item."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper in LISTS:
             for first, last in select_items(lexemes, index + 1):
@@ -87,7 +87,7 @@ def named(lexemes: list[Lexeme]) -> Iterator[tuple[int, str]]:
 
 
 def aliases(lexemes: list[Lexeme]) -> Iterator[Lexeme]:
-    """Names that items of select lists are given, and that PostgreSQL would fold."""
+    """Yield the column aliases that PostgreSQL would fold to lower case."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper in LISTS:
             for first, last in select_items(lexemes, index + 1):
@@ -98,7 +98,7 @@ def aliases(lexemes: list[Lexeme]) -> Iterator[Lexeme]:
 
 
 def select_items(lexemes: list[Lexeme], start: int) -> Iterator[tuple[int, int]]:
-    """The spans of lexemes of the items of a select list."""
+    """Yield the lexeme span of each item in a select list."""
     while start < len(lexemes) and lexemes[start].upper in ("DISTINCT", "ALL"):
         start += 1
     depth = 0
@@ -137,7 +137,7 @@ def _names(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str]:
 
 
 def _primary(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str, int]:
-    """Returns the same for the operand at `first`, and the index after it."""
+    """Return the name and the cast type of the operand at `first`, and the index after it."""
     word, opening = lexemes[first].upper, first + (lexemes[first].text != "(")
     if lexemes[first].kind in (Kind.STRING, Kind.NUMBER, Kind.PARAMETER) or word in _CONSTANTS:
         return "", "", first + 1
@@ -180,7 +180,7 @@ def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
 
 
 def _behind_type(lexemes: list[Lexeme], end: int, last: int) -> int:
-    """The index behind a type whose first word ends at `end`, as in `numeric(10, 2)` and `time with time zone`."""
+    """Return the index after a type whose first word ends at `end`, such as `time with time zone`."""
     while end < last:
         if lexemes[end].text == "(":
             end = closing(lexemes, end) + 1
@@ -192,7 +192,7 @@ def _behind_type(lexemes: list[Lexeme], end: int, last: int) -> int:
 
 
 def behind_call(lexemes: list[Lexeme], opening: int, last: int) -> int:
-    """The index behind the arguments of a call, and behind its FILTER and OVER."""
+    """Return the index after a call, including its FILTER and OVER clauses."""
     end = closing(lexemes, opening) + 1
     while end + 1 < last and lexemes[end].upper in ("FILTER", "OVER") and lexemes[end + 1].text == "(":
         end = closing(lexemes, end + 1) + 1

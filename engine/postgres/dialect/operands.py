@@ -1,6 +1,6 @@
-"""How far an expression reaches, by PostgreSQL's precedence of operators: told by its lexemes.
+"""This module finds where an expression ends in a list of lexemes, by PostgreSQL's operator precedence.
 
-Leaves to others: what stands before an operator (`additions/missing_types.py`), and whether it is SQL at all.
+It does not validate the SQL. `additions/missing_types.py` finds the operand before an operator.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _NEVER = frozenset({",", ";", ")", "]", ".", ":", "::"})
 _TYPED = frozenset(
     {"DATE", "TIME", "TIMESTAMP", "TIMESTAMPTZ", "INTERVAL", "BIT", "BYTEA", "JSON", "JSONB", "UUID"}
 )
-"""Types whose names stand before a text."""
+"""These type names can precede a string to form a typed literal."""
 _MORE_OF_TYPES = (
     ("PRECISION",),
     ("VARYING",),
@@ -26,7 +26,7 @@ _OPENING, _CLOSING = frozenset({"(", "["}), frozenset({")", "]"})
 
 
 def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:
-    """Whether there is a name with its qualifiers, and nothing else."""
+    """Return whether the span is just a name, which may be qualified."""
     names, dots = lexemes[first:last:2], lexemes[first + 1 : last : 2]
     return (last - first) % 2 == 1 and (
         all(one.kind in (Kind.WORD, Kind.QUOTED) for one in names)
@@ -37,7 +37,7 @@ def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:
 
 
 def behind_operand(lexemes: list[Lexeme], start: int) -> int:
-    """The index behind the right operand of a LIKE that begins at `start`: what binds weaker is none of it."""
+    """Return the index after LIKE's right operand at `start`, which ends at any weaker operator."""
     index = behind_primary(lexemes, start)
     while index < len(lexemes):
         lexeme = lexemes[index]
@@ -49,7 +49,7 @@ def behind_operand(lexemes: list[Lexeme], start: int) -> int:
 
 
 def behind_primary(lexemes: list[Lexeme], start: int) -> int:
-    """The index behind a name, a literal, a call or what is in parentheses, with its signs, casts and subscripts."""
+    """Return the index after a primary expression, including its signs, casts and subscripts."""
     index = start
     while text_at(lexemes, index) in _SIGNS:
         index += 1
@@ -77,7 +77,7 @@ def behind_primary(lexemes: list[Lexeme], start: int) -> int:
 
 
 def behind_type(lexemes: list[Lexeme], start: int) -> int:
-    """The index behind a type, such as `numeric(10, 2)[]` or `timestamp with time zone`."""
+    """Return the index after a type, such as `numeric(10, 2)[]` or `timestamp with time zone`."""
     index = start + 1
     while text_at(lexemes, index) == ".":
         index += 2

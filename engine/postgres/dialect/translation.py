@@ -1,6 +1,6 @@
-"""A statement in DuckDB's SQL that was made of one in another dialect, and the way back to the places in that.
+"""This module applies dialect edits to a statement, and maps positions in the result back to the original.
 
-Leaves to others: what changes (`differences`).
+The edits themselves come from `differences`.
 """
 
 from __future__ import annotations
@@ -21,27 +21,30 @@ _LONG = 16_384
 
 @dataclass(frozen=True, slots=True)
 class Translation:
-    """text: what DuckDB is to run. pieces: where each begins, there and in the user's statement; whether it is ours."""
+    """A `Translation` holds the `text` that DuckDB runs, and a map back to the user's statement.
+
+    Each of `pieces` gives its offset in `text`, its offset in the original, and whether it was inserted.
+    """
 
     text: str
     pieces: tuple[tuple[int, int, bool], ...]
     before: Translation | None = None
-    """What was made of the user's statement first, if this was made of that."""
+    """This is the earlier translation that this one was applied to, if any."""
 
     def user_position(self, position: int) -> int:
-        """Where in the user's statement a position of the text is; what we have put in is where it was put. From 1."""
+        """Map a 1-based position in `text` to the user's statement. Inserted text maps to its insertion point."""
         start, offset, is_ours = next(piece for piece in reversed(self.pieces) if piece[0] < position)
         found = offset + 1 if is_ours else position - start + offset
         return found if self.before is None else self.before.user_position(found)
 
     def relocate(self, error: Error) -> None:
-        """Have an error that was found in the text say where it is in the user's statement."""
+        """Change an error's position to refer to the user's statement."""
         if error.position is not None:
             error.position = self.user_position(error.position)
 
     @contextmanager
     def positions(self) -> Iterator[None]:
-        """Errors inside have positions in the text; outside they have those in the user's statement."""
+        """Map the position of any error raised in the block back to the user's statement."""
         try:
             yield
         except Error as error:
@@ -50,7 +53,7 @@ class Translation:
 
 
 def rewritten(sql: str, text: str) -> Translation:
-    """A statement that somebody else has rewritten: what is the same at both ends tells the places."""
+    """Return a translation for an already rewritten `text`, mapping positions by the common prefix and suffix."""
     shorter = min(len(sql), len(text))
     start = next((at for at in range(shorter) if sql[at] != text[at]), shorter)
     end = next((at for at in range(shorter - start) if sql[-1 - at] != text[-1 - at]), shorter - start)
@@ -59,7 +62,7 @@ def rewritten(sql: str, text: str) -> Translation:
 
 
 def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
-    """A statement of this dialect in DuckDB's; None if it is the same in both. Raises errors.Error."""
+    """Translate a statement into DuckDB's SQL, or return None if nothing changes. Raises errors.Error."""
     if dialect is Dialect.DUCKDB or not differences.may_differ(sql):
         return None
     return _remembered(sql) if len(sql) <= _LONG else _made(sql)
@@ -67,7 +70,7 @@ def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
 def _remembered(sql: str) -> Translation | None:
-    """The same texts come again and again."""
+    """Return a cached translation, since clients repeat the same statements."""
     return _made(sql)
 
 
@@ -76,7 +79,7 @@ def _made(sql: str) -> Translation | None:
 
 
 def translation_of(sql: str, edits: Iterable[Edit]) -> Translation | None:
-    """A text with changes made; None if there are none."""
+    """Apply the edits to a statement. Return None if there are none."""
     texts: list[str] = []
     pieces: list[tuple[int, int, bool]] = []
     length = position = 0

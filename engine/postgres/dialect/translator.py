@@ -1,6 +1,6 @@
-"""A statement of a session in PostgreSQL's dialect, in DuckDB's SQL.
+"""This module translates a session's statements from PostgreSQL's dialect into DuckDB's SQL.
 
-Leaves to others: what changes (`additions`, `operators`, `differences`).
+The rules are in `additions`, `operators` and `differences`.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ _TYPES = {
 
 
 def translation(context: Context, sql: str, parameters: Parameters = None) -> Translation | None:
-    """The statement in DuckDB's SQL; None if it is the same there. Raises errors.Error.
+    """Translate a statement into DuckDB's SQL, or return None if nothing changes.
 
-    Then the open transaction has failed, as with every other error of a statement.
+    Raises errors.Error, which aborts the open transaction like any other statement error.
     """
     try:
         # PostgreSQL's protocol has applied the additions already, in either dialect.
@@ -47,7 +47,7 @@ def translation(context: Context, sql: str, parameters: Parameters = None) -> Tr
 
 
 def _types(parameters: Parameters) -> dict[str, str]:
-    """The types of the parameters by number or name. A string has none, as with PostgreSQL's drivers."""
+    """Return the parameter types by number or name. Strings are untyped, as with PostgreSQL's drivers."""
     named = parameters.items() if isinstance(parameters, Mapping) else enumerate(parameters or (), start=1)
     return {str(name): kind for name, value in named if not isinstance(value, str) and (kind := _type(value))}
 

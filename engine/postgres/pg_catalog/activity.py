@@ -1,6 +1,6 @@
-"""Sessions and locks as PostgreSQL's catalog tells them.
+"""This module presents sessions and locks in PostgreSQL's catalog.
 
-A session's process is its number: that of `s12` is 12. A client that embeds the database is one too.
+A session's PID is its number, so `s12` has PID 12. Embedded clients are included.
 """
 
 from __future__ import annotations
@@ -22,12 +22,12 @@ _OID = f"(SELECT oid FROM {S}.pg_database WHERE datname = {DATABASE})"
 
 
 def process(session: str) -> int:
-    """The number of a session's process."""
+    """Return the PID of a session."""
     return int(session[1:]) if session[1:].isdigit() else 0
 
 
 def tables(gateway: Gateway, session: str, sql: str) -> dict[str, Columns]:
-    """What `CONTENTS` reads. session, sql: who asks, and what: that is about to run."""
+    """Return the source tables for `CONTENTS`. The calling `session` is shown as running `sql`."""
     return {
         "source_sessions": columns(
             "pid:INTEGER user_oid:UINTEGER user_name:VARCHAR application:VARCHAR address:VARCHAR port:INTEGER"
@@ -81,7 +81,7 @@ def _lock_rows(gateway: Gateway) -> Iterator[Row]:
 
 
 def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
-    """Those that the shards have: so a replica, which does not keep their locks, knows them, too."""
+    """Yield the prepared transactions stored in the shards, so that a replica without their locks lists them too."""
     if gateway.catalog.prepares:
         for one in gateway.transactions.prepared.stored(gateway.instance):
             yield (
@@ -121,4 +121,4 @@ CONTENTS: Contents = {
         SELECT {_OID} AS datid, {DATABASE} AS datname, count(*) AS numbackends FROM {S}.source_sessions
     """,
 }
-"""Relations that are filled whenever a statement mentions one of them."""
+"""These relations are refilled whenever a statement mentions one of them."""

@@ -1,7 +1,8 @@
-"""What is in the relations of `pg_catalog`, as queries over our own catalog.
+"""This module defines the contents of `pg_catalog` as queries over duckraft's catalog.
 
-`sources` are DuckDB's lists of what the user made, once each; `DEFINITIONS` follow from them and from one another in
-this order. A name that PostgreSQL has is one of its relations, of which a query gives the columns that say something.
+`sources` copies DuckDB's lists of user objects, with each object once. The `DEFINITIONS` build on these and on each
+other, in order. An entry with a PostgreSQL name fills that relation, and its query supplies only the meaningful
+columns.
 """
 
 from __future__ import annotations
@@ -14,38 +15,38 @@ from ...types import quote_string
 from .layout import SCHEMA as S
 
 DATABASE = f"{S}.database_name()"
-"""SQL for what the database is called."""
+"""This SQL expression gives the name of the database."""
 
 HOME = "public"
-"""What `main` is called, as long as there is no schema of this name."""
+"""Clients see the schema `main` under this name, unless a real schema has it."""
 
 Contents = dict[str, str | tuple[str, ...]]
-"""For each relation or table of ours the query that gives its rows, or several."""
+"""This maps each relation or helper table to the query or queries that fill it."""
 
 OWNER = 10
-"""The OID of the role that owns everything."""
+"""This is the OID of the role that owns objects by default."""
 
 FIRST_OF_USERS = 16_384
-"""From here on OIDs are those of what users made."""
+"""The OIDs of user objects start here."""
 
 SYSTEM_NAMESPACE, INFORMATION_NAMESPACE = 11, 13_000
 _TABLE_METHOD, _INDEX_METHOD = 2, 403
 _TYPE_FUNCTIONS = 15_000
-"""Behind it are the OIDs of the functions that read and write values of types."""
+"""The OIDs of type input and output functions start after this value."""
 _ROW_TYPES, ENUM_ARRAYS, _CONSTRAINTS, _KEY_INDEXES = (
     1_000_000_000,
     1_200_000_000,
     1_500_000_000,
     1_800_000_000,
 )
-"""Where the OIDs of rows of tables, of arrays of enums, of constraints, and of the indexes of keys begin.
+"""These are the first OIDs of row types, enum arrays, constraints and constraint indexes.
 
-DuckDB's own are one series for all that is in an instance, so they serve as they are. All are below 2^31, since many a
-client makes an `integer` of an OID.
+DuckDB's own OIDs are unique within an instance, so they are used unchanged. All OIDs are below 2^31, since many clients
+cast them to `integer`.
 """
 
 _MANY = 200_000_000
-"""So many OIDs that are made of several numbers are there of a kind; beyond that they come again."""
+"""OIDs that are composed of several numbers wrap around at this many per kind."""
 
 _MINE = "database_name = 'memory' AND NOT internal"
 
@@ -104,7 +105,7 @@ _INDEX_OF_KEY = f"oid + {_KEY_INDEXES - _CONSTRAINTS}"
 
 
 def _class(query: str) -> str:
-    """A query for pg_class with what all its rows have: their owners, and who else was granted what."""
+    """Extend a query for `pg_class` with the columns that all its rows have, such as the owner and grants."""
     return f"""
         SELECT c.*, coalesce(o.owner, {OWNER}) AS relowner, g.acl AS relacl, 'p' AS relpersistence,
             coalesce(m.is_populated, true) AS relispopulated, 1259 AS tableoid,
@@ -332,7 +333,7 @@ DEFAULTS = f"""
     LEFT JOIN {S}.source_enums AS a ON {ENUM_ARRAYS} + a.type_oid = t.oid
     WHERE c.column_default IS NOT NULL AND NOT c.is_generated
 """
-"""The defaults of columns, each with the name of its type."""
+"""This query lists the column defaults, each with the name of its type."""
 INDEXES = f"""
     SELECT index_oid, index_name, table_oid, table_name, schema_name, schema_oid, is_unique, is_primary, comment,
         expressions, sql
@@ -389,4 +390,4 @@ FUNCTIONS: Contents = {
         FROM {S}.source_functions AS f LEFT JOIN {S}.source_schemas AS n ON n.schema_name = f.schema_name
     """,
 }
-"""What is filled only when a statement asks for functions, of which DuckDB has some thousands."""
+"""These tables are filled only when a statement reads functions, of which DuckDB has thousands."""

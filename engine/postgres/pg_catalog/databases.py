@@ -1,4 +1,4 @@
-"""The databases of a server as PostgreSQL's catalog tells them."""
+"""This module presents the databases of a server in PostgreSQL's catalog."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ _MANY = 1_000_000_000
 
 
 def names(gateway: Gateway) -> tuple[str, ...]:
-    """Those that there are now."""
+    """Return the names of all current databases."""
     return (MAIN, *(() if gateway.databases is None else gateway.databases.names()))
 
 
 def table(databases: tuple[str, ...]) -> Columns:
-    """What `CONTENTS` reads. The OID of a database follows from its name."""
+    """Return the source table for `CONTENTS`. A database's OID is derived from its name."""
     return columns(
         "oid:UINTEGER name:VARCHAR",
         [(1 if name == MAIN else FIRST_OF_USERS + crc32(name.encode()) % _MANY, name) for name in databases],

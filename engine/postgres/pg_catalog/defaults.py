@@ -1,4 +1,7 @@
-"""A column's default as PostgreSQL shows it. Clients parse this text: Rails reads a string without its cast as nil."""
+"""This module formats column defaults as PostgreSQL does.
+
+Clients parse this text: Rails reads a string without its cast as nil.
+"""
 
 from __future__ import annotations
 
@@ -15,7 +18,7 @@ _NUMBERS = re.compile(r"smallint|integer|bigint|numeric|real|double precision")
 
 
 def shown_default(default: str, type_name: str) -> str:
-    """default: DuckDB's text of it. type_name: PostgreSQL's of the column, without modifiers."""
+    """Convert DuckDB's text of a default. `type_name` is the column's PostgreSQL type, without modifiers."""
     if default.startswith("nextval("):
         return _SEQUENCE.sub(r"nextval('\1'::regclass)", _PLAIN_NAME.sub(r"\1", default))
     value = _without_casts(significant(default))
@@ -29,7 +32,7 @@ def shown_default(default: str, type_name: str) -> str:
 
 
 def _without_casts(value: list[Lexeme]) -> list[Lexeme]:
-    """`'a'` of `CAST('a' AS VARCHAR)`."""
+    """Strip enclosing casts, so that `CAST('a' AS VARCHAR)` becomes `'a'`."""
     while [lexeme.upper or lexeme.text for lexeme in value[:2]] == ["CAST", "("] and value[-1].text == ")":
         end = max(at for at, lexeme in enumerate(value) if lexeme.upper == "AS")
         value = value[2:end]
@@ -45,7 +48,7 @@ def _constant(text: str, type_name: str) -> str:
 
 
 def _elements(value: list[Lexeme], words: list[str]) -> list[str] | None:
-    """Those of a list of constants, as they stand in the text of an array; None for any other expression."""
+    """Return the elements of a constant list in array text format, or None for any other expression."""
     start = 1 if words[:1] == ["["] else 2 if words[:2] == ["LIST_VALUE", "("] else 0
     items = value[start:-1:2]
     is_constant = all(item.kind in (Kind.STRING, Kind.NUMBER) or item.upper == "NULL" for item in items)

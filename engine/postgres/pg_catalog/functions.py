@@ -1,7 +1,7 @@
-"""PostgreSQL's functions that clients call, as macros over our relations.
+"""This module implements PostgreSQL's system functions as macros over the emulated catalog.
 
-Promises: what PostgreSQL would answer of this database, or NULL where it would say NULL.
-Leaves to others: which calls mean them (`dialect/additions`). What DuckDB has alike under the same name is not here.
+Each macro returns what PostgreSQL would for this database, including NULL. Functions that DuckDB already has with the
+same name and behavior are omitted. `dialect/additions` redirects calls to the macros.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from .layout import SCHEMA as S
 from .lookups import quoted
 
 Macro = tuple[tuple[str, str], ...]
-"""The overloads of a macro: (parameters, expression)."""
+"""A macro is a tuple of overloads, each of the form (parameters, expression)."""
 
 _NOTHING = "CAST(NULL AS VARCHAR)"
 _NO_OIDS = "unnest(CAST([] AS UINTEGER[]))"
@@ -44,7 +44,7 @@ _IS_VISIBLE = (
     f"CASE WHEN {_SEARCHED} IS NULL OR duckraft_space = 'pg_catalog' THEN duckraft_visible"
     f" ELSE {_IN_PATH} IS NOT NULL END"
 )
-"""Whether the session's search path has the schema of a relation."""
+"""This SQL tests whether a relation's schema is on the session's search path."""
 _IS_RELATION = (
     f"(CAST(duckraft_oid AS VARCHAR) = CAST(the_name AS VARCHAR) OR {_OF_DATABASE} ="
     f" lower(duckraft_space || '.' || duckraft_plain) OR {_OF_DATABASE} = duckraft_other"
@@ -108,7 +108,7 @@ _PRIVILEGES = (
 
 
 def _exploded(columns: str) -> str:
-    """A query for what an access list such as `['ann=r*w/bob']` says: a row for each role and right."""
+    """Return a query that expands an ACL such as `['ann=r*w/bob']` to one row per role and privilege."""
     whom, rights, by = (
         f"regexp_extract(duckraft_item, '^(.*)=([^=/]*)/(.*)$', {part})" for part in (1, 2, 3)
     )
@@ -128,11 +128,11 @@ _EXPLODED = {
     "privilege_type": f"{_PRIVILEGES}[i.duckraft_right[1]]",
     "is_grantable": "len(i.duckraft_right) > 1",
 }
-"""The columns of `aclexplode`."""
+"""These are the columns of `aclexplode`."""
 
 
 def _or_error(found: str, kind: str) -> str:
-    """The OID found, or PostgreSQL's error; NULL of NULL."""
+    """Return SQL for the OID `found` that raises PostgreSQL's error if there is none. NULL gives NULL."""
     return (
         f"CASE WHEN the_name IS NULL THEN NULL WHEN regexp_full_match(CAST(the_name AS VARCHAR), '[0-9]+')"
         f" THEN TRY_CAST(the_name AS UINTEGER) ELSE coalesce({found},"
@@ -141,7 +141,7 @@ def _or_error(found: str, kind: str) -> str:
 
 
 def _formatted(count: int) -> tuple[str, str]:
-    """The overload of PostgreSQL's format() for so many values."""
+    """Return the overload of PostgreSQL's `format()` for `count` values."""
     text = "regexp_split_to_array(the_text, '%[sIL]')[1]"
     for number in range(1, count + 1):
         value = f"coalesce(CAST(value_{number} AS VARCHAR), '')"
@@ -162,7 +162,7 @@ _SETTING = (
 PURE_MACROS = frozenset(
     {"array_lower", "array_ndims", "array_remove", "array_upper", "quote_literal", "quote_nullable"}
 )
-"""Those whose value depends on their arguments alone."""
+"""These macros depend only on their arguments."""
 
 MACROS: dict[str, Macro] = {
     "version": (("", f"'PostgreSQL 15.0 (' || (SELECT duckraft_version FROM {S}.look_versions) || ')'"),),
@@ -372,7 +372,7 @@ MACROS: dict[str, Macro] = {
     "pg_current_xact_id": (("", "CAST(epoch_us(now()) AS BIGINT)"),),
     "setting": (("the_name", _SETTING), ("the_name, missing", _SETTING)),
 }
-"""By name."""
+"""This maps the names of scalar functions to their macros."""
 
 _SEEN_BY_ALL = [
     "operator",
@@ -401,10 +401,10 @@ _OF_PRIVILEGES = [
     "parameter",
 ]
 RELATION_CHECKS = frozenset({"has_table_privilege", "has_any_column_privilege"})
-"""What is asked of a user, or without a first argument of whoever asks."""
+"""These checks take a user as their first argument, which defaults to the current user."""
 
 OF_HOME = frozenset({"current_schema", "current_schemas"})
-"""What takes a list of the schemas in which names without one are looked for before its other arguments."""
+"""These macros take the search path as an implicit first argument."""
 
 _NULL_OF_SOME = [
     "pg_get_triggerdef",
@@ -484,7 +484,7 @@ TABLE_MACROS: dict[str, Macro] = {
     ),
     "pg_show_all_settings": (("", f"FROM {S}.pg_settings"),),
 }
-"""Functions that stand in a FROM."""
+"""These are the table functions."""
 
 INFORMATION_MACROS: dict[str, Macro] = {
     "_pg_expandarray": (
@@ -510,11 +510,11 @@ INFORMATION_MACROS: dict[str, Macro] = {
         ("a, b", "CASE WHEN a = 1082 THEN 0 WHEN a IN (1083, 1114, 1184, 1266, 1186) THEN 6 END"),
     ),
 }
-"""What `information_schema` has beside its relations, which some clients use."""
+"""Some clients use these helper functions of `information_schema`."""
 
 
 def statements() -> list[str]:
-    """The statements that make them all."""
+    """Return the statements that create all macros."""
     return [
         f"CREATE OR REPLACE MACRO {schema}.{name}"
         + ", ".join(f"({parameters}) AS {table}{with_full_names(body)}" for parameters, body in overloads)

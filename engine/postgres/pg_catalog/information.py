@@ -1,6 +1,6 @@
-"""What is in the relations of `information_schema`, and in the views of `pg_catalog` that say the same more shortly.
+"""This module defines the contents of `information_schema`, and of the convenience views in `pg_catalog`.
 
-They follow from the relations that `contents.py` fills.
+They are derived from the relations that `contents.py` fills.
 """
 
 from __future__ import annotations
@@ -181,7 +181,7 @@ DEFINITIONS: Contents = {
             {_DB} AS default_collate_catalog, 'pg_catalog' AS default_collate_schema, 'C' AS default_collate_name
     """,
 }
-"""In the order in which they are made."""
+"""These relations are filled in this order."""
 
 FUNCTIONS: Contents = {
     "information_schema.routines": f"""
@@ -200,4 +200,4 @@ FUNCTIONS: Contents = {
                   unnest(range(1, len(proargnames) + 1)) AS number FROM {S}.pg_proc) AS p {_SPACE} p.pronamespace
     """,
 }
-"""What is filled with the functions."""
+"""These relations are filled together with `pg_proc`."""

@@ -1,9 +1,8 @@
-"""The columns of PostgreSQL's catalog relations, and its built-in types, as data.
+"""This module loads the columns of PostgreSQL's catalog relations, and its built-in types, from data files.
 
-`relations.txt` has a line for each relation: its name (those of the information schema with the schema before it), its
-OID (0 for what PostgreSQL has as a view), and its columns with their types. `builtin_types.txt` has a line for each
-type.
-Leaves to others: what is in the relations (`contents.py`, `information.py`).
+`relations.txt` has a line for each relation: its name (qualified for the information schema), its OID (0 for a view in
+PostgreSQL), and its columns with their types. `builtin_types.txt` has a line for each type. `contents.py` and
+`information.py` supply the rows.
 """
 
 from __future__ import annotations
@@ -17,10 +16,10 @@ from ...types import quote_identifier
 from .types import CATALOG_CHAR
 
 SCHEMA = "memory.duckraft_pg"
-"""Where the relations and functions of `pg_catalog` are."""
+"""This schema holds the relations and functions of `pg_catalog`."""
 
 INFORMATION = "memory.duckraft_information"
-"""Where those of `information_schema` are."""
+"""This schema holds the relations and functions of `information_schema`."""
 
 _PREFIX = "information_schema."
 _FIRST_VIEW_OID = 12_000
@@ -43,12 +42,12 @@ _TYPES = {
     "int2vector": ("USMALLINT[]", "[]"),
     "oidvector": ("UBIGINT[]", "[]"),
 }
-"""DuckDB's type for each of the types in `relations.txt`, and what a column has of which nothing is said."""
+"""This maps each type in `relations.txt` to its DuckDB type and default value."""
 
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """A relation of PostgreSQL's catalog. columns: (name, PostgreSQL's type)."""
+    """This is a relation of PostgreSQL's catalog. `columns` pairs names with PostgreSQL types."""
 
     name: str
     oid: int
@@ -58,11 +57,11 @@ class Relation:
 
     @property
     def place(self) -> str:
-        """Our relation in its place, in full."""
+        """Return the fully qualified name of the table that emulates the relation."""
         return f"{INFORMATION if self.in_information_schema else SCHEMA}.{quote_identifier(self.name)}"
 
     def create_sql(self) -> str:
-        """The statement that makes it, empty, in the place of what was there."""
+        """Return the statement that creates or replaces the empty table."""
         columns = ", ".join(
             f"{quote_identifier(name)} {_type(kind)} DEFAULT {_default(kind, self.in_information_schema)}"
             for name, kind in self.columns
@@ -72,7 +71,7 @@ class Relation:
 
 @dataclass(frozen=True, slots=True)
 class BuiltinType:
-    """A row of `builtin_types.txt`: as pg_type has it. shown: its name in SQL."""
+    """This is a row of `builtin_types.txt`, with the fields of `pg_type`. `shown` is the type's SQL name."""
 
     oid: int
     name: str
@@ -92,13 +91,13 @@ class BuiltinType:
 
 @cache
 def relations() -> dict[str, Relation]:
-    """Those of pg_catalog by name, those of the information schema by `information_schema.name`."""
+    """Return all relations by name. Only names in `information_schema` are qualified."""
     return {line.split(" ", 1)[0]: relation for line, relation in _relations()}
 
 
 @cache
 def builtin_types() -> tuple[BuiltinType, ...]:
-    """All of them, by OID."""
+    """Return all built-in types in OID order."""
     return tuple(_builtin(line) for line in _lines("builtin_types.txt"))
 
 

@@ -1,7 +1,7 @@
-"""What PostgreSQL's functions look up, as tables that follow from the relations.
+"""This module defines the lookup tables that the macros for PostgreSQL's functions read.
 
-Their columns are called `duckraft_…`, as no column of a user or of PostgreSQL is: DuckDB puts the arguments of a macro
-into its text, where a name means the nearest column that is called so.
+Their columns are named `duckraft_…` to avoid clashes: DuckDB substitutes a macro's arguments into its body, where a
+name binds to the nearest matching column.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ _QUOTED = (
 
 
 def quoted(expression: str) -> str:
-    """SQL for a name as it must be written."""
+    """Return SQL that quotes a name if necessary."""
     return _QUOTED.format(expression)
 
 
 def _listed(names: str) -> str:
-    """SQL for names as they are written in a list of columns."""
+    """Return SQL that formats names as a column list."""
     numbered = f"SELECT unnest({names}) AS name, unnest(range(len({names}))) AS place"
     return f"(SELECT string_agg({quoted('u.name')}, ', ' ORDER BY u.place) FROM ({numbered}) AS u)"
 
 
 _PART = f"CASE WHEN k.key = 0 THEN k.name ELSE {quoted('k.name')} END"
-"""A column of an index, or an expression."""
+"""This SQL formats an index key, which is a column or an expression."""
 
 _EVERYTHING = "['SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE', 'REFERENCES', 'TRIGGER']"
 
@@ -132,4 +132,4 @@ LOOKUPS: Contents = {
         SELECT '{ANYBODY}', 0, c.oid, 'SELECT' FROM {S}.pg_class AS c WHERE c.oid < {FIRST_OF_USERS}
     """,
 }
-"""In the order in which they are made."""
+"""These tables are filled in this order."""

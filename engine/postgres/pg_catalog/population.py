@@ -1,8 +1,9 @@
-"""Makes the relations of PostgreSQL's catalog and fills them from ours.
+"""This module creates the relations of PostgreSQL's catalog, and fills them from duckraft's.
 
-They are ordinary tables in the gateway's memory. What follows from the database's definitions is filled anew when these
-have changed since; sizes, functions and sessions, when a statement mentions them.
-Promises: a statement sees the definitions that are in force when it begins. Safe for threads.
+They are ordinary tables in the gateway's memory. Schema information is refilled after DDL. Sizes, functions and
+sessions are filled when a statement mentions them.
+
+A statement sees the schema as of its start. The module is thread-safe.
 """
 
 from __future__ import annotations
@@ -37,28 +38,28 @@ _ACTIVITY = re.compile(r"pg_stat_(?:activity|ssl|database)|pg_locks|pg_prepared_
 
 @dataclass(slots=True)
 class _Shown:
-    """What a gateway's relations show: the version of the catalog that each part was filled from; -1 for none."""
+    """This records the catalog version from which each group of relations was filled, or -1 for never."""
 
     definitions: int = -1
     views: int = -1
     functions: int = -1
     databases: tuple[str, ...] = ()
     lock: threading.Lock = field(default_factory=threading.Lock)
-    """It is separate from the lock of the system tables, which an alert holds while it counts all tables' rows."""
+    """This is not the lock of the system tables, which an alert holds while it counts all tables' rows."""
 
 
 _shown: WeakKeyDictionary[duck.Connection, _Shown] = WeakKeyDictionary()
-"""By DuckDB instance: a restart leaves nothing."""
+"""The key is the DuckDB instance, because a restart loses the tables."""
 
 
 def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
-    """See to it that what a statement may read is there and up to date. Raises errors.Error.
+    """Create or update the relations that a statement may read. Raises errors.Error.
 
-    sql: as the client wrote it. session: the name of the client's session.
+    `sql` is the client's original text, and `session` the name of its session.
     """
     try:
         _refresh(gateway, sql, session)
-    except ProgrammingError:  # DuckDB's lists miss a table that is renamed or dropped while they are made.
+    except ProgrammingError:  # DuckDB's lists miss a table that is concurrently renamed or dropped.
         with gateway.write_lock:
             _refresh(gateway, sql, session)
 
@@ -108,7 +109,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
 
 
 def _install(connection: duck.Connection, database: str) -> None:
-    """Make everything, empty but for what never changes. database: its name."""
+    """Create all relations for the database named `database`, and fill the static ones."""
     for schema in (SCHEMA, INFORMATION):
         duck.execute(connection, f"CREATE SCHEMA IF NOT EXISTS {schema}")
     duck.execute(connection, f"CREATE OR REPLACE MACRO {contents.DATABASE} AS {quote_string(database)}")
@@ -120,7 +121,7 @@ def _install(connection: duck.Connection, database: str) -> None:
 
 
 def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
-    """What follows from the definitions: the version that it shows is the one that was in force when it began."""
+    """Fill the relations that depend on the schema. They count as the version at which the refresh began."""
     _put(connection, "source_declared", _declared(gateway))
     _put(connection, "source_materialized", _materialized(gateway))
     _put(connection, "source_named", _named(gateway))
@@ -140,7 +141,7 @@ def _fill_definitions(connection: duck.Connection, gateway: Gateway, *, measures
 
 
 def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> None:
-    """What changes although the definitions do not."""
+    """Refresh the sizes and sequence values, which change without DDL."""
     sources = _sources(connection)
     _fill(connection, {name: sources[name] for name in ("source_tables", "source_sequences")})
     _put(connection, "source_bytes", _bytes(connection, gateway, measures=measures))
@@ -149,14 +150,14 @@ def _fill_sizes(connection: duck.Connection, gateway: Gateway, *, measures: bool
 
 
 def _sources(connection: duck.Connection) -> contents.Contents:
-    """Find the shard that describes each table, once for all lists, and return the queries of these."""
+    """Find the shard that describes each table, once for all of DuckDB's lists, and return their queries."""
     _fill(connection, {"source_homes": f"FROM {HOMES}"})
     shards = duck.rows(connection, f"SELECT DISTINCT home FROM {SCHEMA}.source_homes")
     return contents.sources(name for (name,) in shards)
 
 
 def _declared(gateway: Gateway) -> static.Columns:
-    """The declared types of columns, where DuckDB's say less."""
+    """Return the declared column types that are more specific than DuckDB's."""
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR declared:VARCHAR",
         [
@@ -169,7 +170,7 @@ def _declared(gateway: Gateway) -> static.Columns:
 
 
 def _materialized(gateway: Gateway) -> static.Columns:
-    """The tables and views that are materialized views."""
+    """Return the tables and views that implement materialized views."""
     return static.columns(
         "view_schema:VARCHAR view_name:VARCHAR query:VARCHAR is_populated:BOOLEAN",
         [
@@ -181,7 +182,7 @@ def _materialized(gateway: Gateway) -> static.Columns:
 
 
 def _numbered(gateway: Gateway) -> static.Columns:
-    """The columns that draw from a sequence of their table's own, and what pg_attribute says of each."""
+    """Return the columns that use a sequence owned by their table, with their `attidentity`."""
     owners = {sequence.owner for sequence in gateway.catalog.sequences}
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR column_name:VARCHAR sequence_schema:VARCHAR sequence_name:VARCHAR"
@@ -202,7 +203,7 @@ def _numbered(gateway: Gateway) -> static.Columns:
 
 
 def _named(gateway: Gateway) -> static.Columns:
-    """The names that users gave constraints, each with its number among those of a type, or among all."""
+    """Return the user-given constraint names, each with its position within its type or among all."""
     rows = []
     for table in gateway.catalog.listed_tables():
         names = {"CHECK" if table.has_bare_shards else "all": list(table.constraint_names)}
@@ -216,7 +217,7 @@ def _named(gateway: Gateway) -> static.Columns:
 
 
 def _foreign_keys(gateway: Gateway) -> static.Columns:
-    """What DuckDB does not know of the keys that duckraft keeps."""
+    """Return the deferrability and actions of the keys that duckraft enforces, which DuckDB does not know."""
     return static.columns(
         "schema_name:VARCHAR table_name:VARCHAR constraint_name:VARCHAR deferrable:BOOLEAN deferred:BOOLEAN"
         " on_delete:VARCHAR on_update:VARCHAR",
@@ -234,7 +235,7 @@ def _foreign_keys(gateway: Gateway) -> static.Columns:
 
 
 def _partial(gateway: Gateway) -> static.Columns:
-    """The conditions of the unique indexes that have one."""
+    """Return the predicates of partial unique indexes."""
     return static.columns(
         "schema_name:VARCHAR index_name:VARCHAR predicate:VARCHAR",
         [
@@ -247,7 +248,7 @@ def _partial(gateway: Gateway) -> static.Columns:
 
 
 def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> static.Columns:
-    """About how many bytes the rows of each table take. measures: whether that is worth a query for each."""
+    """Return each table's estimated size in bytes. `measures` allows a query per table for a better estimate."""
     size_of = gateway.statistics.bytes_of if measures else gateway.statistics.rough_bytes
     query = f"SELECT table_oid, schema_name, table_name, estimated_size FROM {SCHEMA}.source_tables"
     sizes = {
@@ -259,7 +260,7 @@ def _bytes(connection: duck.Connection, gateway: Gateway, *, measures: bool) -> 
 
 
 def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
-    """Make the tables anew with the rows that the queries give."""
+    """Recreate the tables with the rows of their queries."""
     known = relations()
     for name, query in queries.items():
         relation = known.get(name)
@@ -274,7 +275,7 @@ def _fill(connection: duck.Connection, queries: contents.Contents) -> None:
 
 
 def _put(connection: duck.Connection, name: str, columns: static.Columns) -> None:
-    """Make a table of ours with these columns: for each, its type and its values."""
+    """Create or replace a helper table from its columns' types and values."""
     listed = ", ".join(f"unnest(CAST(? AS {kind}[])) AS {column}" for column, (kind, _) in columns.items())
     values = [list(values) for _, values in columns.values()]
     duck.execute(connection, f"CREATE OR REPLACE TABLE {SCHEMA}.{name} AS SELECT {listed}", values)

@@ -1,6 +1,6 @@
-"""Roles, owners and grants as PostgreSQL's catalog tells them.
+"""This module presents roles, owners and grants in PostgreSQL's catalog.
 
-Where no roles are defined there is one, `duckraft`, that may do everything; it owns what nobody else does.
+If no roles are defined, there is only the superuser `duckraft`. It owns all objects that have no other owner.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from .layout import SCHEMA as S
 from .static import Columns, columns
 
 SYSTEM_ROLE = "duckraft"
-"""Who owns what belongs to no role."""
+"""This role owns all objects that have no other owner."""
 
 ANYBODY = "*"
-"""In place of a role: whoever asks."""
+"""This wildcard matches any role."""
 
 _LETTERS = {
     TableRight.SELECT: "r",
@@ -36,12 +36,12 @@ _MANY = 1_000_000_000
 
 
 def role_oid(name: str) -> int:
-    """The OID of a role: the same as long as it has its name."""
+    """Return a role's OID, which is derived from its name."""
     return OWNER if name == SYSTEM_ROLE else _FIRST_OID + crc32(name.encode()) % _MANY
 
 
 def tables(access: Access) -> dict[str, Columns]:
-    """What `CONTENTS` reads."""
+    """Return the source tables for `CONTENTS`."""
     roles = [role for role in access.roles.values() if role.name != SYSTEM_ROLE]
     return {
         "source_roles": columns(
@@ -134,7 +134,7 @@ def _acl_item(access: Access, table: Object, role: str, rights: frozenset[TableR
 
 
 def _rights(access: Access) -> Iterator[Row]:
-    """What each role may do with each relation, by itself or as a member of others."""
+    """Yield each role's privileges on each relation, including inherited ones."""
     targets = [target for target in {*access.grants, *access.owners} if target[0] == RELATION]
     for role in access.roles.values():
         for target in targets:
@@ -192,7 +192,7 @@ CONTENTS: Contents = {
     """,
     "look_roles": f"SELECT oid AS duckraft_oid, rolname AS duckraft_name FROM {S}.pg_authid",
 }
-"""In the order in which they are made."""
+"""These relations are filled in this order."""
 
 _OF_TABLE = f"""
     JOIN {S}.pg_class AS c ON lower(c.relname) = s.name JOIN {S}.pg_namespace AS n ON n.oid = c.relnamespace
@@ -217,4 +217,4 @@ OF_TABLES: Contents = {
         JOIN {S}.pg_attribute ON attrelid = c.oid AND lower(attname) = column_name
     """,
 }
-"""These are made after pg_class and pg_attribute."""
+"""These relations are filled after `pg_class` and `pg_attribute`."""

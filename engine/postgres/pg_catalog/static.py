@@ -1,7 +1,4 @@
-"""What in PostgreSQL's catalog never changes, and what of ours Python knows better than SQL.
-
-Tables are given as columns: for each name its type and its values.
-"""
+"""This module holds the static parts of PostgreSQL's catalog, and tables that are easier to build in Python."""
 
 from __future__ import annotations
 
@@ -21,20 +18,20 @@ from .layout import BuiltinType, builtin_types, relations
 from .types import array_of, told_type
 
 Columns = dict[str, tuple[str, list[Any]]]
-"""The columns of a table: their types and values."""
+"""This maps each column name of a table to its type and values."""
 
 _DEFAULT_COLLATION = 100
 
 
 def columns(names_and_types: str, rows: Iterable[Row]) -> Columns:
-    """Rows as the columns of a table. names_and_types: `name:TYPE` for each, with blanks between."""
+    """Transpose rows into columns. `names_and_types` lists `name:TYPE` pairs, separated by blanks."""
     described = [part.split(":") for part in names_and_types.split()]
     listed = list(rows)
     return {name: (kind, [row[index] for row in listed]) for index, (name, kind) in enumerate(described)}
 
 
 def tables() -> dict[str, Columns]:
-    """What is made once."""
+    """Return the static source tables, which are created once."""
     return {
         "system_relations": columns(
             "oid:UINTEGER name:VARCHAR namespace:UINTEGER kind:VARCHAR columns:SMALLINT", _relation_rows()
@@ -114,10 +111,10 @@ def _type_row(known: BuiltinType) -> Row:
 
 
 def types_of(used: Iterable[Row], enums: Iterable[Row]) -> Columns:
-    """What pg_attribute says of types.
+    """Return the type properties that `pg_attribute` shows.
 
-    used: rows of one each, DuckDB's or as it was declared. enums: the OID, name and labels of each enum; of those with
-    the same labels the last one is told.
+    Each row of `used` holds one DuckDB or declared type. `enums` holds each enum's OID and labels; if several have the
+    same labels, the last one wins.
     """
     by_oid = {known.oid: known for known in builtin_types()}
     by_labels = {f"ENUM({', '.join(map(quote_string, labels))})": oid for oid, labels in enums}
@@ -152,7 +149,7 @@ def types_of(used: Iterable[Row], enums: Iterable[Row]) -> Columns:
 
 
 def index_parts(indexes: Iterable[Row]) -> Columns:
-    """Indexes with the columns and expressions that DuckDB lists in one text."""
+    """Return the indexes with their keys split up, which DuckDB lists as one string."""
     return columns(
         "index_oid:UINTEGER index_name:VARCHAR table_oid:UINTEGER table_name:VARCHAR schema_name:VARCHAR"
         " schema_oid:UINTEGER is_unique:BOOLEAN is_primary:BOOLEAN comment:VARCHAR parts:VARCHAR[]"
@@ -170,13 +167,13 @@ def _declared(definition: str) -> tuple[list[str], str | None]:
 
 
 def defaults(found: Iterable[Row]) -> Columns:
-    """The defaults of columns as PostgreSQL shows them. found: rows of `contents.DEFAULTS`."""
+    """Return column defaults as PostgreSQL shows them, given the rows of `contents.DEFAULTS`."""
     rows = [(table, column, shown_default(default, kind)) for table, column, default, kind in found]
     return columns("table_oid:BIGINT column_index:INTEGER shown:VARCHAR", rows)
 
 
 def parts(listed: str) -> list[str]:
-    """The parts of `[a, "b c", lower(d)]`; names without their quotes."""
+    """Split a key list such as `[a, "b c", lower(d)]`, and unquote the names."""
     text = listed.strip().removeprefix("[").removesuffix("]")
     lexemes = significant(text)
     spans = comma_spans(lexemes, 0, len(lexemes))
@@ -184,7 +181,7 @@ def parts(listed: str) -> list[str]:
 
 
 def _plain(part: str) -> str:
-    """A column's name without quotes, or an expression. DuckDB writes as a text what is no plain name."""
+    """Return an unquoted column name or an expression. DuckDB lists all but plain names as strings."""
     lexemes = significant(part)
     if len(lexemes) != 1:
         return part
@@ -226,7 +223,7 @@ SETTING_VALUES = (
 )
 
 SETTINGS = dict(SETTING_VALUES)
-"""The settings of PostgreSQL that `current_setting` tells, and their values."""
+"""`current_setting` reports these values for PostgreSQL's settings."""
 
 _SETTING_ROWS = ", ".join(f"('{name}', '{value}')" for name, value in SETTING_VALUES)
 
@@ -238,7 +235,7 @@ EXTENSIONS = {
     "icu": "time zones and collations",
     "parquet": "Parquet files",
 }
-"""Those that need not be installed, and what there is of each."""
+"""This maps each built-in extension to the features that are available from it."""
 _EXTENSION_ROWS = ", ".join(f"('{name}', '{has}')" for name, has in EXTENSIONS.items())
 
 CONTENTS: Contents = {
@@ -274,7 +271,7 @@ CONTENTS: Contents = {
         SELECT name, '1.0' AS default_version, '1.0' AS installed_version, comment
         FROM (VALUES {_EXTENSION_ROWS}) AS e(name, comment)
     """,
-    # Without DuckDB's own, which a schema that is dumped from here could not ask PostgreSQL for.
+    # Omit DuckDB's own extensions, or a schema dumped from here would not load into PostgreSQL.
     "pg_extension": f"""
         SELECT 14000 + row_number() OVER (ORDER BY name) AS oid, name AS extname, {OWNER} AS extowner,
             {SYSTEM_NAMESPACE} AS extnamespace, installed_version AS extversion, 3079 AS tableoid
@@ -293,4 +290,4 @@ CONTENTS: Contents = {
         SELECT name, abbrev, CAST(utc_offset AS INTERVAL) AS utc_offset, is_dst FROM pg_timezone_names()
     """,
 }
-"""Relations that are filled once."""
+"""These relations are filled once."""

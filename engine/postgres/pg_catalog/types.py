@@ -1,8 +1,7 @@
-"""Which type of PostgreSQL a value of a DuckDB type is to a client, and the other way round for parameters.
+"""This module maps DuckDB types to the PostgreSQL types that clients see, and back for parameters.
 
-Promises: every DuckDB type has one; what PostgreSQL has no type for goes as text or as JSON, never as something that
-looks like another value.
-Leaves to others: the bytes of values (`duckraft.proxy.postgres.values`), pg_type and its relatives (`static.py`).
+Every DuckDB type has a mapping. One that PostgreSQL lacks is sent as text or JSON, never as something that looks like a
+different value. `duckraft.proxy.postgres.values` encodes values, and `static.py` fills `pg_type`.
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ from ...types import Column, quote_string
 
 @dataclass(frozen=True, slots=True)
 class PgType:
-    """A type of PostgreSQL.
+    """A `PgType` is a PostgreSQL type.
 
-    array_oid: of the type of its arrays, 0 for one without. length: bytes of a value, -1 if that varies. category: as
-    in pg_type.typcategory. element: OID of an array's elements, 0 for what is no array.
+    `array_oid` is its array type, and `element` an array's element type; 0 means none. `length` is a value's size in
+    bytes, or -1 if it varies. `category` is as in `pg_type.typcategory`.
     """
 
     oid: int
@@ -105,10 +104,10 @@ _OF_DUCKDB = {
     "TIMESTAMPTZ_NS": TIMESTAMPTZ,
     "INTERVAL": INTERVAL,
 }
-"""Types that are not here, such as VARCHAR and ENUM, are text; the nested ones are JSON."""
+"""Unlisted types, such as VARCHAR and ENUM, are sent as text, and nested ones as JSON."""
 
 CATALOG_CHAR = "ENUM('', " + ", ".join(quote_string(chr(code)) for code in range(32, 127)) + ")"
-"""The type of the letters in the relations of `pg_catalog`, which no user has: there it is PostgreSQL's "char"."""
+"""This enum represents PostgreSQL's "char" in `pg_catalog`. No user table has this type."""
 _OF_DUCKDB |= {
     CATALOG_CHAR: CHAR,
     "JSONB": JSONB,
@@ -166,10 +165,10 @@ _LAST_DIMENSION = re.compile(r"^(.*)\[(\d*)\]$", re.DOTALL)
 
 @lru_cache(maxsize=4096)
 def pg_type(duckdb_type: str) -> PgType:
-    """What values of a DuckDB type are to a client. duckdb_type: as DESCRIBE prints it.
+    """Return the PostgreSQL type for a DuckDB type, which is spelled as DESCRIBE prints it.
 
-    A list of scalars is an array, a fixed ARRAY of whatever depth too. Lists of lists need not be rectangular as
-    PostgreSQL's arrays are: they are JSON, as structs, maps and unions are.
+    A list of scalars is an array, and so is a fixed-size ARRAY of any depth. Lists of lists need not be rectangular, so
+    they are JSON, like structs, maps and unions.
     """
     element, dimensions = array_of(duckdb_type)
     scalar = _BY_OID[_scalar_oid(element)]
@@ -184,9 +183,9 @@ def pg_type(duckdb_type: str) -> PgType:
 
 @lru_cache(maxsize=4096)
 def told_type(told: str) -> tuple[PgType, int]:
-    """What a column's type is to a client, with its modifier, which has the length and the like; -1 for none.
+    """Return a column's PostgreSQL type and its modifier, which encodes the length and the like, or is -1.
 
-    told: DuckDB's type, or the declared one, as `duckraft.engine.parser.declared_types` writes it.
+    The argument is a DuckDB type, or a declared type as `duckraft.engine.parser.declared_types` writes it.
     """
     found = _DECLARED.fullmatch(told)
     if found is None:
@@ -198,19 +197,19 @@ def told_type(told: str) -> tuple[PgType, int]:
 
 
 def _numeric_modifier(duckdb_type: str) -> int:
-    """That of a DECIMAL has its width and scale; -1 for every other type."""
+    """Return the modifier that encodes a DECIMAL's precision and scale, or -1 for any other type."""
     found = _DECIMAL.match(duckdb_type)
     return -1 if found is None else (int(found[1]) << 16 | int(found[2])) + 4
 
 
 def is_unbounded(duckdb_type: str) -> bool:
-    """Whether a type is what stands for a NUMERIC without a precision, or came of computing with such."""
+    """Return whether a type represents a NUMERIC without a precision, or results from arithmetic on one."""
     found = _DECIMAL.fullmatch(duckdb_type)
     return found is not None and int(found[1]) == DIGITS and int(found[2]) >= DECIMALS
 
 
 def array_of(duckdb_type: str) -> tuple[str, tuple[int | None, ...]]:
-    """The element type of nested lists and arrays, and how long each dimension is, from the outermost; None: a list."""
+    """Return a nested type's element type and dimension lengths, outermost first. A list's length is None."""
     dimensions: list[int | None] = []
     while (found := _LAST_DIMENSION.match(duckdb_type)) is not None:
         duckdb_type = found[1]
@@ -219,25 +218,26 @@ def array_of(duckdb_type: str) -> tuple[str, tuple[int | None, ...]]:
 
 
 def by_oid(oid: int) -> PgType | None:
-    """The type with this OID, if values of it can be sent or received."""
+    """Return the type with this OID, or None if its values cannot be sent or received."""
     return _BY_OID.get(oid)
 
 
 def in_catalog(duckdb_type: str) -> str:
-    """The name of a type as `pg_type` takes it, for what a statement about `pg_catalog` gives or takes.
+    """Return the type name to pass to `pg_type` for a result or parameter of a catalog query.
 
-    There the OIDs are UINTEGER, and vectors lists of other unsigned types, which in the user's tables are numbers.
+    In the catalog, UINTEGER represents an OID, and lists of other unsigned types represent vectors. In user tables they
+    are plain numbers.
     """
     return _IN_CATALOG.get(duckdb_type, duckdb_type)
 
 
 def as_in_catalog(columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Columns of such a statement's rows, with their types so."""
+    """Return the result columns of a catalog query, with `in_catalog` applied to their types."""
     return tuple(replace(column, type=in_catalog(column.type)) for column in columns)
 
 
 def duckdb_type(oid: int) -> str | None:
-    """The DuckDB type that a parameter of this type has; None for one that is not known here."""
+    """Return the DuckDB type for a parameter's OID, or None if the OID is unknown."""
     known = _BY_OID.get(oid)
     if known is None:
         return None

@@ -1,8 +1,7 @@
-"""The settings of PostgreSQL that its clients send and ask for: their defaults, and which values each takes.
+"""This module lists the PostgreSQL settings that clients use, with their defaults and valid values.
 
-Some mean something here, most are only kept and shown again, so that a client finds what it has set. A value that would
-change how PostgreSQL writes or reads something, and that duckraft does not have, is refused: a client that relies on it
-would read wrong values.
+Some have an effect, but most are only stored, so that a client reads back what it set. An unsupported value that would
+change an input or output format is rejected, because a client that relies on it would read wrong values.
 """
 
 from __future__ import annotations
@@ -14,10 +13,10 @@ from ...parser.setting_values import Values, boolean, is_on, matching, one_of
 from ...settings import SESSION_SETTINGS, Setting, by_name, invalid
 
 VERSION = "15.0"
-"""The version of PostgreSQL whose protocol and dialect clients may count on."""
+"""Clients may rely on the protocol and dialect of this PostgreSQL version."""
 VERSION_NUMBER = "150000"
 ROUND_NUMERIC = "round_numeric"
-"""The setting by which a `numeric` without a precision rounds a value that has too many decimals."""
+"""This setting makes a `numeric` without a precision round values that have too many decimals."""
 
 
 _NUMBER = r"[+-]?\d+(?:\.\d*)?"
@@ -32,12 +31,12 @@ def _fixed(name: str, value: str, *, is_reported: bool = False) -> Setting:
 
 
 def _one_of(name: str, *values: str, missing: tuple[str, ...] = (), is_reported: bool = False) -> Setting:
-    """The first value is the default."""
+    """Return an enumerated setting whose default is the first value."""
     return Setting(name, values[0], one_of(*values, unsupported=missing), is_reported=is_reported)
 
 
 def _client_encoding(value: str, _name: str) -> str:
-    # As PostgreSQL reads it: some clients send it in quotes.
+    # Normalize the name as PostgreSQL does, since some clients send it in quotes.
     folded = "".join(character for character in value.lower() if character.isalnum())
     if folded in ("utf8", "unicode", "sqlascii", "auto"):
         return "UTF8"
@@ -49,7 +48,7 @@ def _client_encoding(value: str, _name: str) -> str:
 
 
 def _date_style(value: str, _name: str) -> str:
-    """`ISO, MDY` and the like. The order of day and month is kept; dates are read and written as ISO 8601 has them."""
+    """Normalize a style such as `ISO, MDY`. The field order is stored, but dates always use ISO 8601."""
     order = "MDY"
     for word in re.split(r"[,\s]+", value.strip().lower()):
         match word:

@@ -1,7 +1,6 @@
-"""PostgreSQL's `search_path` as the engine's: schemas that are not there are passed over, and none is implied.
+"""This module converts PostgreSQL's `search_path` to the engine's. Missing schemas are skipped, and none is implied.
 
-Leaves to others: when it is set and undone (`session_values.py`), what names mean by it
-(`engine/dispatch/name_resolution`).
+`session_values.py` sets the path and rolls it back, and `engine/dispatch/name_resolution` resolves names with it.
 """
 
 from __future__ import annotations
@@ -11,17 +10,17 @@ from ..client import ClientSession
 
 _PUBLIC, _USER = "public", "$user"
 _ALWAYS = frozenset({"pg_catalog", "information_schema", "pg_temp"})
-"""What is searched wherever it stands in a path."""
+"""These schemas are always searched, regardless of the path."""
 
 
 def names_of(value: str) -> list[tuple[str, ...]]:
-    """The schemas in a value of the setting, without those that are always searched. Raises ProgrammingError."""
+    """Return the schemas in a `search_path`, except those that are always searched. Raises ProgrammingError."""
     listed = ",".join(element for element in value.split(",") if element.strip() != '""')
     return [name for name in names_in_path(listed) if name[-1].lower() not in _ALWAYS]
 
 
 def take(session: ClientSession, value: str) -> SearchPath | None:
-    """Have a session go by a value of the setting: the path that it comes to. Raises errors.Error."""
+    """Apply a `search_path` to a session and return the path, or None for the default. Raises errors.Error."""
     names = names_of(value)
     path = None
     if any(".".join(name).lower() not in (_PUBLIC, _USER, MAIN) for name in names):

@@ -1,11 +1,11 @@
-"""The settings of one client: what each is now, and what it will be when the open transaction ends.
+"""This module tracks one client's settings, and the values they will have when the open transaction ends.
 
-As in PostgreSQL, what a transaction sets is undone by its ROLLBACK, and what it sets LOCAL ends with it.
-Some of the settings are the engine's own, which keeps them; the time zone is DuckDB's. A custom setting such as
-`app.tenant` is also a variable of the session, from which statements, views and defaults read it.
-Promises: a client is told of each change of a reported setting once (`take_reported`).
-Leaves to others: which values a setting takes (`engine/postgres/settings/parameters.py`), how statements are written
-(`statements.py`).
+As in PostgreSQL, ROLLBACK undoes a transaction's SET, and SET LOCAL lasts until the transaction ends. Some settings are
+stored by the engine, and the time zone by DuckDB. A custom setting such as `app.tenant` is also a session variable,
+which statements, views and defaults read.
+
+The client is notified once of each change to a reported setting (`take_reported`).
+`engine/postgres/settings/parameters.py` defines the valid values, and `statements.py` parses the statements.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ OF_TRANSACTION = {
     "transaction_isolation": "SET TRANSACTION ISOLATION LEVEL {}",
     "transaction_read_only": "SET TRANSACTION {}",
 }
-"""What belongs to the open transaction, and how the engine is told to change it."""
+"""This maps the settings of the open transaction to the engine statements that change them."""
 _PATHS = frozenset({SEARCH_PATH, "schema", "current_schema"})
 OF_DUCKDB = (LOCAL_SETTINGS - _PATHS) | {
     "binary_as_string",
@@ -43,7 +43,7 @@ OF_DUCKDB = (LOCAL_SETTINGS - _PATHS) | {
     "preserve_insertion_order",
     "show_behavior",
 }
-"""Settings of DuckDB's that change answers. Some it sets for the whole instance, unless it is told SESSION."""
+"""These DuckDB settings affect results. Without SESSION, DuckDB sets some of them for the whole instance."""
 _IN_STANDBY = "in_hot_standby"
 _DEFAULT_PATH = '"$user", public'
 _OFFSET = re.compile(
@@ -52,13 +52,14 @@ _OFFSET = re.compile(
 
 
 _zones: dict[str, str] = {}
-"""The names of the time zones that DuckDB knows, by folded name; asked for once."""
+"""This caches DuckDB's time zone names by their lowercase form."""
 
 
 def time_zone(gateway: Gateway, value: str) -> str:
-    """The time zone that a client's word for it means: a name, or hours from UTC. Raises ProgrammingError.
+    """Return DuckDB's name for a time zone that is given by name or UTC offset. Raises ProgrammingError.
 
-    PostgreSQL counts hours to the east (`2`, `+02:00`), but behind a name to the west (`GMT-02:00`), as POSIX does.
+    PostgreSQL counts plain offsets eastward (`2`, `+02:00`), but those after a name westward (`GMT-02:00`), as POSIX
+    does.
     """
     if not _zones:
         with gateway.asking(about_rows=False) as connection:
@@ -80,18 +81,17 @@ def time_zone(gateway: Gateway, value: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Saved:
-    """Settings at a savepoint. now: those that the transaction had set. after: what they were to be behind it."""
+    """This holds a transaction's settings at a savepoint: their values `now`, and their values `after` commit."""
 
     now: dict[str, str]
     after: dict[str, str]
 
 
 class SessionSettings:
-    """By name, whatever its case. Used by one thread at a time.
+    """This class holds a client's settings by case-insensitive name. Only one thread may use it at a time.
 
-    session: gives the client's session, which is made when something must be set there. start: what the client said
-    when it connected. facts: the values of fixed settings that are not the same for all. Raises errors.Error for what
-    it cannot have.
+    `session` returns the client's session, which is created on demand. `start` holds the startup parameters, and
+    `facts` the read-only settings that vary by client. Raises errors.Error for an invalid startup parameter.
     """
 
     def __init__(
@@ -105,15 +105,15 @@ class SessionSettings:
         self._session = session
         self._values = dict(facts)
         self._waiting: dict[str, str] = {}
-        """What the session is still to be told, once there is one."""
+        """These settings are applied to the session once it exists."""
         self._before: dict[str, str] = {}
-        """What each setting was before the transaction set it."""
+        """This holds each setting's value from before the transaction changed it."""
         self._after: dict[str, str] = {}
-        """What each will be when it commits."""
+        """This holds the value that each changed setting will have after commit."""
         self._reported: dict[str, None] = {}
         self._was_standby = self._is_standby
         self._path: SearchPath | None = None
-        """What the value of `search_path` came to; DuckDB's USE gives the session another."""
+        """This is the path derived from `search_path`. DuckDB's USE can give the session a different one."""
         self._start = {name.lower(): self._checked(name, value) for name, value in start.items()}
         self._values.update(self._start)
         self._waiting.update((name, value) for name, value in self._start.items() if self._is_engines(name))
@@ -123,17 +123,17 @@ class SessionSettings:
         return self._gateway.catalog.standby is not None
 
     def knows(self, name: str) -> bool:
-        """Whether this setting is kept here, or through here; any other is DuckDB's."""
+        """Return whether this class handles a setting. All others are left to DuckDB."""
         folded = name.lower()
         if folded in KNOWN or folded in OF_TRANSACTION or folded in OF_DUCKDB:
             return True
         return folded in ("timezone", SEARCH_PATH) or "." in name
 
     def get(self, name: str) -> str | None:
-        """The value in force; None for a name of the client's own that has none."""
+        """Return the current value, or None for a custom setting that is not set."""
         folded = name.lower()
         if folded in (_IN_STANDBY, "transaction_read_only") and self._is_standby:
-            return "on"  # By these drivers find, among several hosts, the one that takes changes.
+            return "on"  # Drivers read these settings to find the primary among several hosts.
         if folded in OF_TRANSACTION:
             return self._of_transaction(folded)
         if is_security_setting(folded) and folded not in self._waiting:
@@ -147,24 +147,24 @@ class SessionSettings:
         return None if "." in folded else self._default(folded)
 
     def plain(self, folded: str) -> str | None:
-        """Do `get` faster, for a setting that the session itself does not know."""
+        """Return a value faster than `get`, for a setting that the session itself does not store."""
         return self._values[folded] if folded in self._values else self._default(folded)
 
     def set(self, name: str, value: str, *, local: bool = False) -> None:
-        """SET, or SET LOCAL, which outside a transaction does nothing. Raises errors.Error."""
+        """Run SET or SET LOCAL. The latter has no effect outside a transaction. Raises errors.Error."""
         if is_security_setting(name.lower()):
             value = self._session().context.security.checked(name.lower(), value)
         self._put_in_transaction(name.lower(), self._checked(name, value), local=local)
 
     def reset(self, name: str, *, local: bool = False) -> None:
-        """RESET: as it was when the client connected. Raises errors.Error."""
+        """Reset a setting to its value at connection time. Raises errors.Error."""
         folded = name.lower()
         if folded in KNOWN and KNOWN[folded].is_fixed:
             KNOWN[folded].checked("")
         self._put_in_transaction(folded, self._start.get(folded, self._default(folded)), local=local)
 
     def reset_all(self) -> None:
-        """RESET ALL. Raises errors.Error."""
+        """Run RESET ALL. Raises errors.Error."""
         for name in {
             SEARCH_PATH,
             *self._values,
@@ -175,11 +175,11 @@ class SessionSettings:
 
     @property
     def is_settled(self) -> bool:
-        """Whether the open transaction has set nothing."""
+        """Return whether the open transaction has left all settings alone."""
         return not self._before
 
     def end_transaction(self, *, committed: bool) -> None:
-        """The transaction has ended: what it set is kept, or goes. Raises errors.Error."""
+        """Keep or undo the settings of the transaction that has ended. Raises errors.Error."""
         before, after = self._before, self._after
         self._before, self._after = {}, {}
         for name, old in before.items():
@@ -188,11 +188,11 @@ class SessionSettings:
                 self._put(name, value)
 
     def saved(self) -> Saved:
-        """What the open transaction has set so far, for `restore`."""
+        """Return the open transaction's settings so far, for `restore`."""
         return Saved({name: self._own(name) for name in self._before}, dict(self._after))
 
     def restore(self, saved: Saved) -> None:
-        """Undo what the open transaction has set since. Raises errors.Error."""
+        """Undo the settings changed since `saved` was taken. Raises errors.Error."""
         for name, old in self._before.items():
             value = saved.now.get(name, old)
             if self._own(name) != value:
@@ -200,12 +200,12 @@ class SessionSettings:
         self._after = dict(saved.after)
 
     def reported(self) -> list[tuple[str, str]]:
-        """The settings that a client is told when it connects, with their values."""
+        """Return the settings and values that are reported to a client when it connects."""
         names = [TIME_ZONE, *(setting.name for setting in KNOWN.values() if setting.is_reported)]
         return [(name, self.get(name) or "") for name in names]
 
     def take_reported(self) -> list[tuple[str, str]]:
-        """The settings that changed since the last call, of those that a client is told about."""
+        """Return the reported settings that have changed since the last call."""
         if self._was_standby and not self._is_standby:
             self._was_standby, self._reported[_IN_STANDBY] = False, None
         if not self._reported:
@@ -214,7 +214,7 @@ class SessionSettings:
         return [(name, self.get(name) or "") for name in changed]
 
     def all(self) -> list[tuple[str, str]]:
-        """Every setting that has a value, with it, by name."""
+        """Return all settings with their values, sorted by name."""
         names = {
             *(setting.name for setting in KNOWN.values()), TIME_ZONE, SEARCH_PATH,
             *(name for name in self._values if "." in name),
@@ -222,7 +222,7 @@ class SessionSettings:
         return [(name, self.get(name) or "") for name in sorted(names, key=str.lower)]
 
     def tell_session(self, session: ClientSession) -> None:
-        """The session was made: let it have what was set before. Raises errors.Error."""
+        """Apply the pending settings to a newly created session. Raises errors.Error."""
         waiting, self._waiting = self._waiting, {}
         for name, value in waiting.items():
             self._tell(session, name, value)
@@ -252,7 +252,7 @@ class SessionSettings:
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""
 
     def _of_transaction(self, folded: str) -> str:
-        """What the open transaction is, or the next one will be."""
+        """Return the isolation level or read-only mode of the open transaction, or else of the next one."""
         context = self._session().context
         transactions = context.connections.transactions
         transaction = transactions.explicit

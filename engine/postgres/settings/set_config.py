@@ -1,6 +1,6 @@
-"""A SELECT of nothing but `set_config(…)` and `current_setting(…)`, as clients send it when they connect.
+"""This module runs a SELECT of only `set_config(…)` and `current_setting(…)`, which clients send on connecting.
 
-Promises: `set_config` is the same as SET, with the same privileges. Anywhere else it is refused, by the dialect.
+`set_config` is equivalent to SET and needs the same privileges. The dialect rejects it in any other statement.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .statements import get_value, set_value, text_of, unknown_setting
 
 @dataclass(frozen=True, slots=True)
 class _Call:
-    """A call in the list. arguments: the lexemes of each. name: of its column."""
+    """This is one call in the select list, with the lexemes of its `arguments` and its column `name`."""
 
     function: str
     arguments: tuple[Sequence[Lexeme], ...]
@@ -29,7 +29,7 @@ class _Call:
 
 
 class SetConfig(Statement):
-    """Such a SELECT. query: gives the arguments of all its calls, a row for each of its rows; empty for constants."""
+    """This is a SELECT of setting functions. `query` computes their arguments, and is empty if all are constant."""
 
     def __init__(self, state: ConfiguredClient, calls: list[_Call], query: str) -> None:
         self._state = state
@@ -37,11 +37,11 @@ class SetConfig(Statement):
         self.query = query
 
     def describe(self) -> tuple[Column, ...]:
-        """A column for each call."""
+        """Return one column per call."""
         return tuple(Column(call.name, "VARCHAR") for call in self._calls)
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Make the calls, row by row."""
+        """Evaluate the calls, row by row."""
         self._state.check_usable()
         if self.query:
             given = self._state.run(self.query, parameters).fetchall()
@@ -68,7 +68,7 @@ class SetConfig(Statement):
 
 
 def find_set_config(state: ConfiguredClient, sql: str) -> Statement | None:
-    """The statement, if that is what it is; None for all others."""
+    """Return the emulation of a SELECT of setting functions, or None for any other statement."""
     reader = Reader(sql)
     end = reader.find(1, "FROM", "WHERE") or reader.end
     found = [_call(reader, *span) for span in reader.listed(1, end)]
@@ -92,7 +92,7 @@ def _is_constant(lexeme: Lexeme) -> bool:
 
 
 def _call(reader: Reader, start: int, end: int) -> _Call | None:
-    """The call between these lexemes, with its alias; None if it is anything else."""
+    """Parse a call of a setting function and its alias, or return None for any other expression."""
     if reader.word(start) == "PG_CATALOG" and reader.symbol(start + 1) == ".":
         start += 2
     if start >= end:

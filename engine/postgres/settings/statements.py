@@ -1,7 +1,6 @@
-"""SET, SHOW and RESET of PostgreSQL's settings, in all the ways in which it writes them.
+"""This module parses and runs all forms of PostgreSQL's SET, SHOW and RESET.
 
-Leaves to others: DuckDB's settings, and whatever begins with one of these words and is no such statement: the engine
-judges it.
+DuckDB's own settings, and other statements that begin with these words, are left to the engine.
 """
 
 from __future__ import annotations
@@ -21,32 +20,32 @@ _SET_USAGE = "SET [SESSION | LOCAL] name = value"
 
 
 class Change(Statement):
-    """A SET or RESET. do: makes the change."""
+    """This is a SET or RESET, which the callback `do` applies."""
 
     def __init__(self, tag: str, do: Callable[[], None]) -> None:
         self._tag = tag
         self._do = do
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Make the change."""
+        """Change the setting."""
         refuse_parameters(parameters)
         self._do()
         return Result((), self._tag)
 
 
 class Show(Statement):
-    """SHOW of one setting, with a value."""
+    """This is a SHOW of one setting."""
 
     def __init__(self, state: ConfiguredClient, name: str) -> None:
         self._state = state
         self._name = name
 
     def describe(self) -> tuple[Column, ...]:
-        """One column, with the name of the setting."""
+        """Return one column, named after the setting."""
         return (Column(self._name, "VARCHAR"),)
 
     def run(self, parameters: Parameters = None) -> Result:
-        """One row."""
+        """Return the setting's value as one row."""
         refuse_parameters(parameters)
         self._state.check_usable()
         value = self._state.settings.get(self._name)
@@ -56,17 +55,17 @@ class Show(Statement):
 
 
 class ShowAll(Statement):
-    """SHOW ALL."""
+    """This is the statement SHOW ALL."""
 
     def __init__(self, state: ConfiguredClient) -> None:
         self._state = state
 
     def describe(self) -> tuple[Column, ...]:
-        """Names, values and what they mean."""
+        """Return the columns for each setting's name, value and description."""
         return (Column("name", "VARCHAR"), Column("setting", "VARCHAR"), Column("description", "VARCHAR"))
 
     def run(self, parameters: Parameters = None) -> Result:
-        """A row for each setting."""
+        """Return one row per setting."""
         refuse_parameters(parameters)
         self._state.check_usable()
         rows = [(name, value, "") for name, value in self._state.settings.all()]
@@ -74,7 +73,7 @@ class ShowAll(Statement):
 
 
 def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
-    """The SET in `sql`; None if it is the engine's. Raises ProgrammingError."""
+    """Parse a SET, or return None if the engine handles it. Raises ProgrammingError."""
     words = Words(sql, _SET_USAGE)
     words.expect("SET")
     if words.take_one(*_ENGINES_SCOPES) or words.take("SESSION", "CHARACTERISTICS"):
@@ -112,7 +111,7 @@ def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
 
 
 def find_pragma(state: ConfiguredClient, sql: str) -> Statement | None:
-    """A PRAGMA that sets what SET sets, in DuckDB's words; None for every other."""
+    """Parse a PRAGMA that assigns one of `OF_DUCKDB` as a SET. Return None for any other."""
     words = Words(sql, "PRAGMA name = value")
     words.expect("PRAGMA")
     name = words.name() if words.next is not None and words.next.kind is Kind.WORD else ""
@@ -122,7 +121,7 @@ def find_pragma(state: ConfiguredClient, sql: str) -> Statement | None:
 
 
 def find_reset(state: ConfiguredClient, sql: str) -> Statement | None:
-    """The RESET in `sql`; None if it is the engine's. Raises ProgrammingError."""
+    """Parse a RESET, or return None if the engine handles it. Raises ProgrammingError."""
     words = Words(sql, "RESET name, or RESET ALL")
     words.expect("RESET")
     if words.take("ALL"):
@@ -134,12 +133,12 @@ def find_reset(state: ConfiguredClient, sql: str) -> Statement | None:
     name = TIME_ZONE if words.take("TIME", "ZONE") else _name(words)
     name = SEARCH_PATH if name.lower() == "schema" else name
     if not words.at_end or not state.settings.knows(name):
-        return None  # Such as RESET CLUSTER name.
+        return None  # For example, RESET CLUSTER name.
     return Change("RESET", lambda: state.settings.reset(name))
 
 
 def find_show(state: ConfiguredClient, sql: str) -> Statement | None:
-    """The SHOW in `sql`; None if it is the engine's, such as SHOW TABLES. Raises ProgrammingError."""
+    """Parse a SHOW, or return None if the engine handles it, like SHOW TABLES. Raises ProgrammingError."""
     words = Words(sql, "SHOW name, or SHOW ALL")
     words.expect("SHOW")
     if words.take("ALL"):
@@ -157,12 +156,12 @@ def find_show(state: ConfiguredClient, sql: str) -> Statement | None:
 
 
 def unknown_setting(name: str) -> ProgrammingError:
-    """That there is no such setting."""
+    """Return the error for an unknown setting."""
     return ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
 
 
 def get_value(state: ConfiguredClient, name: str) -> str | None:
-    """What `current_setting` gives; None if there is no such setting. Raises errors.Error."""
+    """Return the result of `current_setting`, or None if there is no such setting. Raises errors.Error."""
     if state.settings.knows(name):
         return state.settings.get(name)
     query = "SELECT value FROM duckdb_settings() WHERE lower(name) = lower($1)"
@@ -170,7 +169,7 @@ def get_value(state: ConfiguredClient, name: str) -> str | None:
 
 
 def set_value(state: ConfiguredClient, name: str, value: str | None, *, local: bool) -> str | None:
-    """What `set_config` does; gives the new value. value: None for the default. Raises errors.Error."""
+    """Run `set_config` and return the new value. A `value` of None resets the setting. Raises errors.Error."""
     values = None if value is None else [value]
     if name.lower() == "session_authorization":
         _check_user(state, values)
@@ -187,12 +186,12 @@ def set_value(state: ConfiguredClient, name: str, value: str | None, *, local: b
 
 
 def _name(words: Words) -> str:
-    """A name with its qualifiers."""
+    """Read a possibly qualified name."""
     return ".".join(words.qualified_name())
 
 
 def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local: bool) -> Statement:
-    """values: None for the default."""
+    """Return a statement that assigns `values` to a setting, or resets it for None."""
     if values is None:
         return Change("SET", lambda: state.settings.reset(name, local=local))
     text = ", ".join(values)
@@ -206,7 +205,7 @@ def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool)
 
 
 def _set_user(state: ConfiguredClient, words: Words) -> Statement:
-    """SET SESSION AUTHORIZATION: to who is logged in already."""
+    """Parse SET SESSION AUTHORIZATION, which accepts only the user who is logged in."""
     if not words.take("="):
         words.take("TO")
     _check_user(state, _values(words))
@@ -214,7 +213,7 @@ def _set_user(state: ConfiguredClient, words: Words) -> Statement:
 
 
 def _check_user(state: ConfiguredClient, values: list[str] | None) -> None:
-    """Raise NotSupportedError unless the role is that of who is logged in, or none."""
+    """Raise NotSupportedError unless the value is the session user, `none` or the default."""
     own = state.settings.get("session_authorization")
     if values is not None and values not in (["none"], [own]):
         raise NotSupportedError(
@@ -231,7 +230,7 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
 
 
 def _values(words: Words) -> list[str] | None:
-    """The values up to the end, as PostgreSQL reads them: bare words are folded; None for DEFAULT."""
+    """Read the remaining values, folding bare words as PostgreSQL does. Return None for DEFAULT."""
     if words.take("DEFAULT"):
         words.finish()
         return None
@@ -250,7 +249,7 @@ def _values(words: Words) -> list[str] | None:
 
 
 def text_of(lexeme: Lexeme) -> str:
-    """What a word, a name, a string or a number says."""
+    """Return the value of a word, quoted name, string or number."""
     if lexeme.string is not None:
         return lexeme.string
     if lexeme.kind is Kind.STRING:
@@ -261,7 +260,7 @@ def text_of(lexeme: Lexeme) -> str:
 
 
 def _zone(words: Words) -> list[str] | None:
-    """The zone behind TIME ZONE; None for LOCAL and DEFAULT."""
+    """Read the zone after TIME ZONE. Return None for LOCAL and DEFAULT."""
     if words.take_one("LOCAL", "DEFAULT"):
         words.finish()
         return None

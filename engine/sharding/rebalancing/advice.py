@@ -1,4 +1,4 @@
-"""What a piece of advice is, and how it words its figures."""
+"""This module defines rebalancing advice, and formats the numbers in it."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from ...lazy import dataclass
 from ...types import quote_identifier
 
 _WORD = re.compile(r"[A-Za-z_]+[0-9]\w*", re.ASCII)
-"""No keyword of the statements has a digit."""
+"""A name with a digit needs no quotes, because no keyword of these statements has one."""
 _UNITS_S = (("days", 86_400), ("hours", 3600), ("minutes", 60))
 
 
 class Kind(StrEnum):
-    """What is amiss."""
+    """This is the kind of problem that a piece of advice addresses."""
 
     LEAVING = "leaving node"
     ZONES = "zones"
@@ -28,7 +28,7 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """Of a group's replicas: from which nodes to which."""
+    """A `Move` changes the nodes that host a group's replicas from `before` to `after`."""
 
     group: str
     before: tuple[str, ...]
@@ -36,16 +36,16 @@ class Move:
 
     @property
     def statement(self) -> str:
-        """What makes it, also where it was begun before."""
+        """Return the statement that starts or resumes the move."""
         return f"ALTER REPLICATION GROUP {named(self.group)} ON NODES ({', '.join(map(named, self.after))})"
 
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """about: a node, a group or a shard. what: is to be done. why: with figures.
+    """This advises `what` to do `about` a node, group or shard, and explains `why` with numbers.
 
-    statement: does it; empty where none can. is_automatic: whether the cluster may run that by itself now. table: whose
-    rows it moves. move: which replicas.
+    `statement` carries it out, and is empty if no statement can. `is_automatic` means that the cluster may run it now
+    by itself. `table` names the table whose rows it moves, and `move` the replicas.
     """
 
     kind: Kind
@@ -59,17 +59,17 @@ class Advice:
 
 
 def named(name: str) -> str:
-    """A node or a group in a statement."""
+    """Return a node or group name for a statement, quoted if necessary."""
     return name if _WORD.fullmatch(name) else quote_identifier(name)
 
 
 def counted(count: int, what: str) -> str:
-    """`1 group`, `2 groups`."""
+    """Format a count with its noun, such as `1 group` or `2 groups`."""
     return f"{count} {what}" if count == 1 else f"{count} {what}s"
 
 
 def size_text(size: float) -> str:
-    """Bytes for people: `1.5 GB`."""
+    """Format a number of bytes, such as `1.5 GB`."""
     for unit, unit_bytes in (("TB", 1e12), ("GB", 1e9), ("MB", 1e6), ("kB", 1e3)):
         if size >= unit_bytes:
             return f"{round(size / unit_bytes, 1):g} {unit}"
@@ -77,12 +77,12 @@ def size_text(size: float) -> str:
 
 
 def load_text(load: float) -> str:
-    """A load for people."""
+    """Format a load in statements per second."""
     return f"{load:,.0f} statements/s"
 
 
 def time_text(span_s: float) -> str:
-    """A time that is only estimated: `3 days`."""
+    """Format an estimated duration, such as `3 days`."""
     return next(
         (f"{span_s / unit_s:.0f} {unit}" for unit, unit_s in _UNITS_S if span_s >= 2 * unit_s),
         "a minute or two",

@@ -1,7 +1,7 @@
-"""What will be amiss if the trends go on: disks that fill, shards that get too large or too busy.
+"""This module predicts full disks, and shards that will become too large or too busy.
 
-Promises: nothing is done because of a forecast. Sizes are foretold for a week, loads for a day.
-Leaves to others: finding trends (`trends.py`), shards that are beyond a limit already (`shards.py`).
+A forecast never triggers an action. Sizes are projected a week ahead, and loads a day. `trends.py` finds the trends,
+and `shards.py` handles shards that already exceed a limit.
 """
 
 from __future__ import annotations
@@ -17,14 +17,14 @@ _WEEK_S = 7 * DAY_S
 
 
 def full_in_s(node: Node) -> float | None:
-    """When the disk of a node is full by its trend; None if it does not fill."""
+    """Return the seconds until a node's disk is full, or None if it is not filling up."""
     if node.free_bytes is None or node.free_trend is None:
         return None
     return _reached_in_s(node.free_bytes, -node.free_trend)
 
 
 def forecasts(state: State) -> list[Advice]:
-    """The most urgent first."""
+    """Return all forecasts, the most urgent first."""
     return [advice for _, advice in sorted((*_of_disks(state), *_of_shards(state)), key=lambda one: one[0])]
 
 
@@ -58,5 +58,5 @@ def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
 
 
 def _reached_in_s(left: float, growth: float) -> float | None:
-    """When what is left is used up; None if never, or if that has happened."""
+    """Return the seconds until `left` is used up, or None if it never will be or already is."""
     return left / growth if growth > 0 and left >= 0 else None

@@ -1,7 +1,7 @@
-"""What a sample of keys tells: where to cut a shard so that a share of its load goes elsewhere.
+"""This module uses a sample of accessed keys to find the split point that moves part of a shard's load.
 
-Promises: a cut is told only if it would have parted the load in both halves of the time that was measured. So none is
-told where all ask for one key, or for the newest ones: these would all be on one side soon after.
+A split is proposed only if it would have divided the load in both halves of the measurement period. That excludes a
+single hot key and monotonically increasing keys, whose load would soon be on one side again.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from ...lazy import dataclass
 from .state import Key
 
 _KEYS_LEAST = 8
-"""Fewer different ones may be there by chance, unless they were asked for in both halves."""
+"""A sample with fewer distinct keys may be accidental, unless each was accessed in both halves."""
 _SIDE_LEAST = 0.15
-"""Of the load of each half of the time, so much stays, and so much goes."""
+"""Each side of a split must get at least this share of the load, in both halves of the period."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """values: the lowest key above it, as SQL. load: of the keys from there to the end of their range."""
+    """This is a split point. `values` is the upper part's lowest key as SQL, and `load` is that part's load."""
 
     values: str
     load: float
 
 
 def best_cut(keys: Sequence[Key], wanted: float) -> Cut | None:
-    """The cut that takes away most nearly this load; None if none parts it. keys: of one shard, in their order."""
+    """Return the split of a shard's sorted keys that moves closest to the `wanted` load, or None if none helps."""
     earlier, later = sum(key.earlier for key in keys), sum(key.later for key in keys)
     if len(keys) < _KEYS_LEAST and not all(key.earlier and key.later for key in keys):
         return None
@@ -40,7 +40,7 @@ def best_cut(keys: Sequence[Key], wanted: float) -> Cut | None:
 
 
 def middle_key(keys: Sequence[Key]) -> str | None:
-    """The key below which half of the load is; None without keys. keys: in their order."""
+    """Return the load-weighted median of sorted keys, or None if there are none."""
     left = sum(key.load for key in keys) / 2
     for key in keys:
         left -= key.load
@@ -50,12 +50,12 @@ def middle_key(keys: Sequence[Key]) -> str | None:
 
 
 def ruling_key(keys: Sequence[Key], load: float) -> Key | None:
-    """The key that has more than half of a load, if one has."""
+    """Return the key that has more than half of `load`, if any."""
     return next((key for key in keys if key.load > load / 2), None)
 
 
 def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
-    """Each key but the lowest of its range, with the load from it to the end of the range, earlier and later."""
+    """Yield each key but its range's lowest, with the earlier and later load from it to the range's end."""
     for _, of_part in groupby(keys, lambda key: key.part):
         earlier = later = 0.0
         for key in reversed(list(of_part)[1:]):

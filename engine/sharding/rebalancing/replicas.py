@@ -1,9 +1,10 @@
-"""Which nodes should keep which group: none that leaves, in as many zones as there are, and each about as many.
+"""This module advises on replica placement: off leaving nodes, across zones, and evenly over nodes.
 
-Promises: following the advice comes to an end. But for a node that leaves, no move takes a zone from a group; one for
-zones adds one; one for evenness goes to a node that keeps at least two groups less. A group whose nodes somebody has
-named moves by itself only from nodes that leave.
-Leaves to others: groups that should end (`shares.py`), forming new ones (`consensus/coordination/group_placement.py`).
+Following the advice terminates. Except for leaving nodes, no move reduces a group's zones. A move for zones adds one,
+and a move for evenness goes to a node that hosts at least two groups fewer. A group whose nodes an operator chose moves
+automatically only off leaving nodes.
+
+`shares.py` retires groups, and `consensus/coordination/group_placement.py` forms new ones.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from .state import Group, Node, State
 
 
 def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice]:
-    """Put others in the places of nodes that are drained or were removed. emptied: groups that end instead."""
+    """Advise replacing drained or removed nodes, except in the groups that are being `emptied`."""
     for group in state.groups:
         leaving = [node for node in group.nodes if not state.stays(node)]
         if not leaving or group.name in emptied:
@@ -38,12 +39,12 @@ def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice
 
 
 def can_be_replaced(state: State, group: Group) -> bool:
-    """Whether some node could take the place of one of a group."""
+    """Return whether some node could replace a member of the group."""
     return bool(_takers(state, group, ()))
 
 
 def for_zones(state: State) -> Iterator[Advice]:
-    """Move a replica out of a zone that has several of its group, into one that has none."""
+    """Advise moving a replica from a zone with several of its group to a zone with none."""
     kept = _kept(state)
     for group in _settled(state):
         for giver in sorted(group.nodes, key=lambda node: (-kept[node], node == group.primary)):
@@ -60,11 +61,11 @@ def for_zones(state: State) -> Iterator[Advice]:
 
 
 def for_evenness(state: State) -> Iterator[Advice]:
-    """Have a node that keeps few groups take one from a node that keeps more; else tell what nodes without one lack."""
+    """Advise moving a replica to a node with fewer groups, or else adding nodes to the unused ones."""
     kept, replicas = _kept(state), state.limits.replicas
     free = [node.name for node in state.nodes if not node.is_drained and not kept[node.name]]
     if not state.groups or (replicas is not None and len(free) >= replicas):
-        return  # They are about to form one.
+        return  # The unused nodes are about to form a group.
     moves = [
         (group, giver, taker)
         for group in _settled(state)
@@ -102,17 +103,17 @@ def _moving(
 
 
 def _settled(state: State) -> list[Group]:
-    """The groups whose nodes are all there, and stay."""
+    """Return the groups whose nodes are all reachable and not leaving."""
     return [group for group in state.groups if group.is_whole and all(map(state.stays, group.nodes))]
 
 
 def _kept(state: State) -> Counter[str]:
-    """How many groups each node keeps."""
+    """Return how many groups each node hosts."""
     return Counter(node for group in state.groups for node in group.nodes)
 
 
 def _takers(state: State, group: Group, beside: Sequence[str]) -> list[Node]:
-    """The nodes that could keep a group beside these, the best first: by zone, by the groups they keep, by load."""
+    """Return the nodes that could host a group with the given ones, ranked by zones, hosted groups and load."""
     kept, size = _kept(state), state.bytes_in(group.name)
     able = [
         node
@@ -123,12 +124,12 @@ def _takers(state: State, group: Group, beside: Sequence[str]) -> list[Node]:
 
 
 def _zones(state: State, nodes: Collection[str]) -> int:
-    """In how many zones these are. A node whose zone is not known stands apart."""
+    """Count the zones of these nodes. A node with an unknown zone counts as a zone of its own."""
     return len({(node.zone, "" if node.zone else node.name) for node in state.nodes if node.name in nodes})
 
 
 def _is_no_worse(state: State, group: Group, giver: str, taker: str) -> bool:
-    """Whether a group is still in as many zones after a move, and not on the same nodes as another."""
+    """Return whether a move keeps a group in as many zones, and on different nodes than every other group."""
     nodes = {*group.nodes, taker} - {giver}
     is_twin = any(set(other.nodes) == nodes for other in state.groups)
     return not is_twin and _zones(state, nodes) >= _zones(state, group.nodes)

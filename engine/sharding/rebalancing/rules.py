@@ -1,8 +1,7 @@
-"""All advice for a state, in the order in which it had best be followed.
+"""This module collects all advice for a cluster state, in order of priority.
 
-Promises: a function of the state alone. Each piece is for the state as it is: after one was followed, ask anew.
-Leaves to others: the rules themselves (`replicas.py`, `shares.py`, `shards.py`, `forecasts.py`), which piece is
-followed when (`schedule.py`).
+The advice is a pure function of the state, and must be recomputed after any of it is followed. The rules are in
+`replicas.py`, `shares.py`, `shards.py` and `forecasts.py`. `schedule.py` decides when to follow them.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from .state import Group, State
 
 
 def advise(state: State) -> list[Advice]:
-    """Replicas come before rows: where rows belong depends on which groups stay, and an empty group moves fast."""
+    """Return all advice. Replicas come first: rows depend on which groups stay, and an empty group moves fast."""
     emptied = {name for name, twin in spare_groups(state).items() if twin is None}
     return [
         *for_leaving_nodes(state, emptied),
@@ -32,7 +31,7 @@ def advise(state: State) -> list[Advice]:
 
 
 def frees(state: State, node: str, group: Group) -> bool:
-    """Whether following the advice takes a group from a node once that is drained."""
+    """Return whether the advice would move a group off a node if that node were drained."""
     nodes = tuple(replace(one, is_drained=True) if one.name == node else one for one in state.nodes)
     state = replace(state, nodes=nodes)
     return group.name in spare_groups(state) or can_be_replaced(state, group)

@@ -1,9 +1,10 @@
-"""Which piece of advice is followed now, by a cluster that does so by itself.
+"""This module decides which advice the automatic balancer follows next.
 
-Promises: a shard is split or moved for its load only when that was too high at three looks in a row, an interval apart.
-A table whose rows have moved is left alone for five intervals, but by groups that come or go. What has failed, or was
-followed and is advised again, waits for twice as long each time.
-Leaves to others: the clock, and following it (`duckraft.proxy.node.balancer`).
+A shard is split or moved for its load only after three consecutive checks, an interval apart, found it too busy. A
+table whose rows have moved is left alone for five intervals, unless groups are added or removed. Advice that fails or
+recurs is retried with exponential backoff.
+
+`duckraft.proxy.node.balancer` provides the clock and runs the statements.
 """
 
 from __future__ import annotations
@@ -13,23 +14,23 @@ from collections.abc import Sequence
 from .advice import Advice, Kind
 
 _LASTS, _RESTS = 2, 5
-"""Intervals."""
+"""A load must persist for the first number of intervals, and a moved table cools down for the second."""
 _AGAIN_S, _AGAIN_MOST_S = 2.0, 3600.0
 _OF_SHARDS = frozenset({Kind.BUSY, Kind.LARGE})
 
 
 class Patience:
-    """What it takes to remember for that. One thread at a time. Moments are seconds of one clock."""
+    """This class tracks cooldowns and backoffs. It is not thread-safe, and all times must come from one clock."""
 
     def __init__(self) -> None:
         self._busy_since_s: dict[str, float] = {}
         self._moved_at_s: dict[str, float] = {}
-        """By table."""
+        """This records when each table's rows last moved."""
         self._tried: dict[tuple[Kind, str, str], tuple[float, float]] = {}
-        """When it has ended, and how long to wait from then on."""
+        """This records when each attempt ended, and how long to wait before the next."""
 
     def choose(self, advised: Sequence[Advice], now_s: float, interval_s: float) -> Advice | None:
-        """The first that is due, of all that is advised now."""
+        """Return the first automatic advice that is due, or None. `advised` must be all current advice."""
         busy = (one.about for one in advised if one.kind is Kind.BUSY)
         self._busy_since_s = {about: self._busy_since_s.get(about, now_s) for about in busy}
         self._moved_at_s = {
@@ -42,7 +43,7 @@ class Patience:
         )
 
     def followed(self, advice: Advice, now_s: float) -> None:
-        """Its statement has ended, well or not."""
+        """Record that the advice's statement has ended, successfully or not."""
         _, waited_s = self._tried.get(_identity(advice), (now_s, 0.0))
         self._tried[_identity(advice)] = now_s, min(max(_AGAIN_S, 2 * waited_s), _AGAIN_MOST_S)
         if advice.table:
@@ -56,5 +57,5 @@ class Patience:
 
 
 def _identity(advice: Advice) -> tuple[Kind, str, str]:
-    """What stays the same of advice while figures change."""
+    """Return a key for advice that stays the same while its numbers change."""
     return advice.kind, advice.about, advice.table

@@ -1,9 +1,10 @@
-"""Shards that are too busy or too large: they are split, or moved to a group that has less.
+"""This module advises splitting or moving shards that are too busy or too large.
 
-Promises: nothing goes back and forth. Rows go to another group only if the fuller of the two is then clearly less full
-than the one is now, and never so that the taker gets beyond the other limit. A pinned table stays in its groups.
-Where no statement helps, the advice says what would.
-Leaves to others: where to cut (`keys.py`), waiting until a load has lasted (`schedule.py`).
+The advice never oscillates. Rows move only if the fuller of the two groups ends up clearly below the source's current
+level, and never if the target would exceed the other limit. A pinned table stays in its groups. If no statement helps,
+the advice says what would.
+
+`keys.py` chooses split points, and `schedule.py` waits until a load has persisted.
 """
 
 from __future__ import annotations
@@ -17,17 +18,17 @@ from .shares import spare_groups
 from .state import HOME, Group, Shard, State, Table
 
 _GAIN = 0.8
-"""The fuller of two groups has at most this share afterwards of what the giver has now."""
+"""After a move, the fuller of the two groups may have at most this share of what the source has now."""
 _STANDS_OUT = 1.5
-"""So many times the mean of its table a shard has that is worse off than the others."""
+"""A shard is skewed if it exceeds its table's mean by this factor."""
 _FOR_LOAD_MOST, _FOR_SIZE_MOST = 16, 1024
-"""Shards of a table that all nodes have. They share a process: more of them take no more load."""
+"""These limit the shards of a table that is not distributed. They share a process, so more take no more load."""
 _HASHED = frozenset({"hash", "consistent hash", "spread"})
 
 
 @dataclass(frozen=True, slots=True)
 class _Step:
-    """What helps. statement: empty if none does."""
+    """A step is a remedy. Its `statement` is empty if it cannot be applied by one."""
 
     what: str
     statement: str = ""
@@ -35,7 +36,7 @@ class _Step:
 
 @dataclass(frozen=True, slots=True)
 class _Piece:
-    """Of a shard, what a statement could take elsewhere. begin: the statement up to where that is."""
+    """A piece is a movable part of a shard. `begin` is the statement without its destination."""
 
     what: str
     begin: str
@@ -44,7 +45,7 @@ class _Piece:
 
 
 def for_shards(state: State) -> Iterator[Advice]:
-    """One piece of advice for each shard beyond a limit: the busiest first, then the largest."""
+    """Yield advice for each shard that exceeds a limit: the busiest first, then the largest."""
     limits = state.limits
     shards = [(table, shard) for table in state.tables if table.kind != "reference" for shard in table.shards]
     for table, shard in sorted(shards, key=lambda one: -one[1].load):
@@ -58,7 +59,7 @@ def for_shards(state: State) -> Iterator[Advice]:
 
 
 def about(table: Table, shard: Shard) -> str:
-    """A shard, for people."""
+    """Return a human-readable name for a shard."""
     return f"shard {shard.number} of {table.name}" + (f" in {shard.group}" if shard.group != HOME else "")
 
 
@@ -71,7 +72,7 @@ def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> A
 
 
 def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
-    """For a table that all nodes have."""
+    """Return the remedy for a shard of a table that is not distributed."""
     count, is_busy = len(table.shards), kind is Kind.BUSY
     figures = [one.load if is_busy else one.bytes for one in table.shards]
     stands_out = figures[shard.number] > _STANDS_OUT * sum(figures) / count
@@ -97,7 +98,7 @@ def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
 
 
 def _for_keys(table: Table, shard: Shard) -> _Step | None:
-    """What to do if the keys that are asked for let no split help."""
+    """Return a remedy if the access pattern makes splitting useless, or else None."""
     if (key := ruling_key(shard.keys, shard.load)) is not None:
         return _Step(
             f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
@@ -132,13 +133,13 @@ def _over_groups(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
 
 
 def _burden(state: State, group: Group, figure: float) -> tuple[float, float]:
-    """What groups are chosen by: their own figure, then the load on the node of their primary."""
+    """Return the sort key for target groups: their own size or load, then the load on their primary's node."""
     primary = state.node(group.primary or "")
     return figure, 0.0 if primary is None else primary.load
 
 
 def _takers(state: State, table: Table, shard: Shard) -> list[Group]:
-    """The groups to which rows of a shard may go."""
+    """Return the groups to which a shard's rows may move."""
     spare = spare_groups(state)
     return [
         group
@@ -152,7 +153,7 @@ def _takers(state: State, table: Table, shard: Shard) -> list[Group]:
 
 
 def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_Piece]:
-    """What could be taken from a shard. wanted: the load that had best go."""
+    """Yield the parts of a shard that could move. `wanted` is the ideal load to move."""
     of = f"SHARD {shard.number} OF {table.name}"
     half = shard.bytes // 2
     if table.kind == "range" and kind is Kind.BUSY:
@@ -160,7 +161,7 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
             what = f"split it at {cut.values} and move the upper part ({load_text(cut.load)})"
             yield _Piece(what, f"SPLIT {of} AT ({cut.values})", half, cut.load)
     elif table.kind == "range":
-        # Where the middle is, is not known here: all of the load may be above it.
+        # The midpoint is unknown here, so all of the load may be above it.
         yield _Piece("split it in the middle and move the upper half", f"SPLIT {of}", half, shard.load)
     elif (
         table.kind in _HASHED
@@ -168,12 +169,12 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
         and (kind is Kind.LARGE or not ruling_key(shard.keys, shard.load))
     ):
         yield _Piece("move half of it", f"SPLIT {of}", half, shard.load / 2)
-    if table.kind not in _HASHED and not table.is_pinned:  # Others would be spread again, or lose a group.
+    if table.kind not in _HASHED and not table.is_pinned:  # Others would be respread or lose a group.
         yield _Piece("move it", f"MOVE {of}", shard.bytes, shard.load)
 
 
 def _can_take(state: State, kind: Kind, table: Table, taker: Group, piece: _Piece) -> bool:
-    """Whether a group has room for a piece, and its shard stays within the limit that the move is not about."""
+    """Return whether a group has disk space for a piece, and its shard would stay within the other limit."""
     has = next((shard for shard in table.shards if shard.group == taker.name), Shard(0))
     if kind is Kind.BUSY:
         is_within = has.bytes + piece.bytes <= state.limits.shard_bytes or not has.bytes

@@ -1,9 +1,10 @@
-"""Which groups should have rows: a new one gets its share, and one that is spare gives all away and ends.
+"""This module advises giving new groups their share of rows, and emptying and dropping spare groups.
 
-A group is spare if the cluster has formed it, no table is pinned to it, and either none of its nodes stays or another
-group is on just the same nodes.
-Promises: no group is given rows while one is spare, and none ends while a task is unfinished.
-Leaves to others: how rows are spread evenly (`REBALANCE`), shards that are too large or too busy (`shards.py`).
+A group is spare if the cluster formed it, no table is pinned to it, and either all its nodes are leaving or another
+group has exactly the same nodes.
+
+No group gets its share while one is spare, and none is dropped while a task is unfinished. `REBALANCE` spreads the
+rows, and `shards.py` handles large or busy shards.
 """
 
 from __future__ import annotations
@@ -14,12 +15,12 @@ from .advice import Advice, Kind, named, size_text
 from .state import Group, State, Table
 
 _DIVISIBLE = frozenset({"spread", "reference"})
-"""Strategies that have something for any number of groups."""
+"""These strategies can use any number of groups."""
 _WORTH_A_CUT_BYTES = 1_000_000
 
 
 def spare_groups(state: State) -> dict[str, Group | None]:
-    """By their names, the group on the same nodes that takes their rows; None for those whose nodes leave."""
+    """Map each spare group's name to the twin that takes its rows, or to None if its nodes are leaving."""
     may_end = {
         group.name
         for group in state.groups
@@ -40,7 +41,7 @@ def spare_groups(state: State) -> dict[str, Group | None]:
 
 
 def for_spare_groups(state: State) -> Iterator[Advice]:
-    """Empty them table by table, and drop them."""
+    """Advise emptying spare groups table by table, and then dropping them."""
     spare = spare_groups(state)
     for group in (group for group in state.groups if group.name in spare):
         twin, about = spare[group.name], f"group {group.name}"
@@ -64,7 +65,7 @@ def for_spare_groups(state: State) -> Iterator[Advice]:
 
 
 def for_shares(state: State) -> Iterator[Advice]:
-    """Spread tables over groups that have nothing of them."""
+    """Advise extending tables to the groups that have none of their rows."""
     if spare_groups(state):
         return
     groups = [group for group in state.groups if any(map(state.stays, group.nodes))]
@@ -82,13 +83,13 @@ def for_shares(state: State) -> Iterator[Advice]:
 
 
 def _can_spread(state: State, table: Table) -> bool:
-    """Whether REBALANCE would take a table to one more group."""
+    """Return whether REBALANCE would extend a table to another group."""
     if table.is_pinned:
         return False
     if not table.groups:
         return state.limits.replicas is not None
     if table.kind == "range" and any(shard.bytes >= _WORTH_A_CUT_BYTES for shard in table.shards):
         return True
-    # Parts of a hash are dealt out by their number, others by their rows.
+    # Hash partitions are distributed by count, and others by their rows.
     has_parts = any(shard.parts > 1 and (shard.bytes or "hash" in table.kind) for shard in table.shards)
     return has_parts or table.kind in _DIVISIBLE

@@ -1,7 +1,7 @@
-"""What the rules are told: nodes, groups and tables as they were measured, and the limits that they should keep.
+"""This module defines the input of the rules: measurements of nodes, groups and tables, and their limits.
 
-Loads are statements a second. A trend is by how much a figure grows in a second; None where none is known.
-Leaves to others: measuring (`admin/measurements/survey.py`).
+Loads are in statements per second. A trend is growth per second, or None if unknown. `admin/measurements/survey.py`
+takes the measurements.
 """
 
 from __future__ import annotations
@@ -9,15 +9,15 @@ from __future__ import annotations
 from ...lazy import dataclass
 
 HOME = ""
-"""In the place of a group, for a shard that all nodes have."""
+"""This stands for the metadata group, whose shards all nodes have."""
 
 _KEPT_FREE = 0.01
-"""The share of a disk below which it counts as full."""
+"""A disk counts as full when less than this share of it is free."""
 
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """shard_bytes, shard_load: beyond these a shard is too large, or too busy. replicas: None for all nodes."""
+    """A shard is too large above `shard_bytes`, and too busy above `shard_load`. `replicas` is None for all nodes."""
 
     shard_bytes: int
     shard_load: float
@@ -26,7 +26,7 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A member of the cluster. zone: empty if not known. free_bytes: of its disk; None if it has not told."""
+    """This is a cluster member. `zone` is empty if unknown, and `free_bytes` is None until it is reported."""
 
     name: str
     zone: str = ""
@@ -40,23 +40,25 @@ class Node:
 
     @property
     def load(self) -> float:
-        """Reads and writes."""
+        """Return the sum of reads and writes per second."""
         return self.reads + self.writes
 
     @property
     def can_take(self) -> bool:
-        """Whether it may be given more to keep."""
+        """Return whether the node may receive more replicas."""
         return self.is_present and not self.is_drained
 
     def has_room(self, size: int) -> bool:
-        """Whether rows of this size fit on its disk, and the log that brings them."""
+        """Return whether `size` bytes of rows, and the log that transfers them, fit on the disk."""
         return self.free_bytes is None or self.free_bytes - 2 * size > _KEPT_FREE * (self.disk_bytes or 0)
 
 
 @dataclass(frozen=True, slots=True)
 class Group:
-    """A group of nodes. nodes: also those that were removed from the cluster. primary: None while it has none, or tells
-    nothing. present: those that are there. is_formed: whether the cluster has formed it: nobody chose its nodes.
+    """This is a replication group. `nodes` includes removed nodes, and `present` only reachable ones.
+
+    `primary` is None if the group has none or does not report. `is_formed` means that the cluster, not an operator,
+    chose its nodes.
     """
 
     name: str
@@ -67,15 +69,15 @@ class Group:
 
     @property
     def is_whole(self) -> bool:
-        """Whether it works, on all its nodes."""
+        """Return whether the group has a primary and all its nodes are reachable."""
         return self.primary is not None and len(self.present) == len(self.nodes)
 
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A shard key that was asked for. values: as SQL, without parentheses. part: the range or hash part that has it.
+    """This is a sampled shard key. `values` is its SQL without parentheses, and `part` its range or hash partition.
 
-    earlier, later: what it adds to the load of the first and of the second half of the time that was measured.
+    `earlier` and `later` are its load in the first and second half of the measurement period.
     """
 
     values: str
@@ -85,15 +87,15 @@ class Key:
 
     @property
     def load(self) -> float:
-        """Its load over all of that time."""
+        """Return the key's load over the whole period."""
         return self.earlier + self.later
 
 
 @dataclass(frozen=True, slots=True)
 class Shard:
-    """A shard of a table; over groups, all that one group has of it.
+    """This is a shard of a table, or one group's whole share of a distributed table.
 
-    parts: how many ranges or hash parts that is. keys: a sample; those of ranges in their order.
+    `parts` counts its ranges or hash partitions. `keys` is a sample, which is sorted for range sharding.
     """
 
     number: int
@@ -108,16 +110,16 @@ class Shard:
 
     @property
     def load(self) -> float:
-        """Reads and writes."""
+        """Return the sum of reads and writes per second."""
         return self.reads + self.writes
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table; for the rules, with those that are co-located, since they move together.
+    """This is a table together with the co-located tables named in `beside`, since they move together.
 
-    name: as SQL. kind: of its strategy. is_pinned: whether somebody has said where it is, or it cannot leave.
-    is_changing: whether a task about it is unfinished. beside: the names of the co-located ones that are counted in.
+    `name` is SQL, and `kind` names the strategy. `is_pinned` means that its placement is explicit or cannot change, and
+    `is_changing` that it has an unfinished task.
     """
 
     name: str
@@ -129,13 +131,13 @@ class Table:
 
     @property
     def groups(self) -> tuple[str, ...]:
-        """Those that have rows of it; none if all nodes have it."""
+        """Return the groups that store the table, or none if it is not distributed."""
         return tuple(shard.group for shard in self.shards if shard.group != HOME)
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """All that is known at one moment."""
+    """A `State` holds all measurements at one point in time."""
 
     limits: Limits
     nodes: tuple[Node, ...] = ()
@@ -143,30 +145,30 @@ class State:
     tables: tuple[Table, ...] = ()
 
     def node(self, name: str) -> Node | None:
-        """The member of this name; None for one that was removed."""
+        """Return the node with this name, or None if it was removed."""
         return next((node for node in self.nodes if node.name == name), None)
 
     def stays(self, name: str) -> bool:
-        """Whether a node is a member that is not drained."""
+        """Return whether a node is a member and is not drained."""
         node = self.node(name)
         return node is not None and not node.is_drained
 
     def tables_in(self, group: Group) -> list[Table]:
-        """Those that have rows in a group."""
+        """Return the tables that have a shard in a group."""
         return [table for table in self.tables if group.name in table.groups]
 
     def shards_in(self, group: str) -> list[Shard]:
-        """What a group has of each table."""
+        """Return a group's shard of each table."""
         return [shard for table in self.tables for shard in table.shards if shard.group == group]
 
     def bytes_in(self, group: str) -> int:
-        """The size of all that a group has."""
+        """Return the total size of a group's shards."""
         return sum(shard.bytes for shard in self.shards_in(group))
 
     def load_in(self, group: str) -> float:
-        """The load of all that a group has."""
+        """Return the total load of a group's shards."""
         return sum(shard.load for shard in self.shards_in(group))
 
     def has_room(self, group: Group, size: int) -> bool:
-        """Whether rows of this size fit on all nodes of a group."""
+        """Return whether `size` bytes of rows fit on every node of a group."""
         return all(node.has_room(size) for node in self.nodes if node.name in group.nodes)

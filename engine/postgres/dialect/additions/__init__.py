@@ -40,12 +40,12 @@ _CONCERNED = re.compile(
     r"|\}'\)*\s*::[^'$;]*\[|\b(?:any|all)\s*\(\s*e?'\{|\bdefault\s+'\{|\bunnest\s*\(.*,|\bduckraft\"?\s*\.[^.,;()]+\.",
     re.IGNORECASE | re.DOTALL,
 )
-"""A text in which this finds nothing is none of ours."""
+"""A statement that does not match this pattern needs no catalog rewrite."""
 
 _WITHOUT_COLUMNS = re.compile(r"select\s*(?:from\b|where\b|[);]|\Z)")
 _GROUPS = re.compile(r"\bgroup\s+by\b", re.IGNORECASE)
 _OF_CATALOG = (SCHEMA, INFORMATION, "UINTEGER", "USMALLINT", "UBIGINT")
-"""Our relations and functions, and the types that stand for OIDs and vectors of these."""
+"""These are the schemas of the emulated catalog, and the types that represent OIDs and their vectors."""
 
 _HINTS = (
     " as numeric",
@@ -91,7 +91,7 @@ _HINTS = (
     "oidvectortypes",
     *(f"{word.lower()}." for word in WORDS),
 )
-"""Of these every such text has one. Looking for them takes a microsecond, thirty times less than the expression."""
+"""These substrings are a prefilter for `_CONCERNED`. The search takes a microsecond, a thirtieth of the regex."""
 
 
 def translated(
@@ -100,11 +100,11 @@ def translated(
     types: Mapping[str, str] = _NOTHING,
     values: Mapping[str, object] = _NOTHING,
 ) -> str:
-    """The text to run in the place of `sql`, with all that it reads up to date.
+    """Return the text to run in place of `sql`, and refresh the catalog tables that it reads.
 
-    It is the very same object where nothing changes. types: DuckDB's of the parameters that have one, by number or
-    name. values: of the parameters, from whoever asks again for each run of a text of which `goes_by_values` says so.
-    Raises errors.Error.
+    The same object is returned if nothing changes. `types` holds the known DuckDB types of parameters, by number or
+    name. `values` holds their values; a caller that passes them must translate again for each run if `goes_by_values`
+    is true. Raises errors.Error.
     """
     verb = first_word(sql)
     if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
@@ -131,12 +131,12 @@ def translated(
 
 
 def goes_by_values(sql: str) -> bool:
-    """Whether what is to be run for a text may depend on the values of its parameters."""
+    """Return whether the translation of a statement may depend on its parameter values."""
     return "$" in sql and ("@>" in sql or "<@" in sql)
 
 
 def _by_tables(context: Context, sql: str) -> str:
-    """The text without those of PostgreSQL's forms whose meaning depends on the tables that it names."""
+    """Rewrite the PostgreSQL constructs whose meaning depends on table definitions."""
     folded = sql.lower()
     has_groups = "group" in folded and _GROUPS.search(sql) is not None
     has_serials = "pg_get_serial_sequence" in folded
@@ -160,7 +160,7 @@ def _by_tables(context: Context, sql: str) -> str:
 
 
 def _may_give_identities(context: Context, folded: str) -> bool:
-    """Whether a text may write to a table with a column that is GENERATED ALWAYS, or says what it does to such."""
+    """Return whether a statement may write to a table with a GENERATED ALWAYS column, or uses OVERRIDING."""
     if "insert" not in folded and "update" not in folded:
         return False
     for sequence in context.gateway.catalog.sequences:
@@ -208,18 +208,18 @@ def _rewritten(context: Context, sql: str) -> str:
 
 
 def is_about_catalog(text: str) -> bool:
-    """Whether a translated text reads PostgreSQL's catalog or has types of its own, not only other words."""
+    """Return whether a translated statement reads PostgreSQL's catalog or uses its types."""
     return any(word in text for word in _OF_CATALOG)
 
 
 def _time_zone(context: Context) -> str:
-    """The session's."""
+    """Return the session's time zone."""
     with context.connections.reader(None) as connection:
         return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
 
 
 def _may_concern(folded: str) -> bool:
-    """Whether a text has a hint."""
+    """Return whether the lowercased statement contains any of `_HINTS`."""
     for hint in _HINTS:  # noqa: SIM110 - `any` takes twice the time.
         if hint in folded:
             return True

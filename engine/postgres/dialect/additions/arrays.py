@@ -1,12 +1,12 @@
-"""Arrays as PostgreSQL's clients write them into a text, as DuckDB's lists.
+"""This module translates PostgreSQL's array literals and multi-argument `unnest` for DuckDB's lists.
 
     '{1,2}'::int[]                            ['1', '2']::int[]
     n = ANY('{1,2}'), n <> ALL('{1,2}')       n IN ('1', '2'), n NOT IN ('1', '2')
     tags text[] NOT NULL DEFAULT '{}'         tags text[] NOT NULL DEFAULT []
     FROM unnest(a, b) [WITH ORDINALITY]       columns of one row source
 
-Drivers that put values into the text themselves send lists so, and many programs insert their rows by such an `unnest`.
-Leaves to others: texts that are compared with an array of the catalog (`catalog_queries.py`).
+Drivers that interpolate parameters send lists this way, and many programs insert rows with such an `unnest`.
+`catalog_queries.py` handles strings that are compared with a catalog array.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ _AMONG = {
 
 
 def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What is to be changed, whatever the text is about."""
+    """Yield the edits for array literals and `unnest` in any statement."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.kind is Kind.STRING:
             found = as_list(lexeme) if _is_array(lexemes, index) else None
@@ -39,18 +39,18 @@ def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def as_list(lexeme: Lexeme) -> str | None:
-    """The list for a literal such as '{a,"b c",NULL}'; None if it is no array, or one of arrays."""
+    """Return the list for a literal such as '{a,"b c",NULL}', or None unless it is a one-dimensional array."""
     items = items_of(lexeme)
     return None if items is None else listed(items)
 
 
 def items_of(lexeme: Lexeme) -> list[str | None] | None:
-    """The items of such a literal."""
+    """Return the elements of an array literal, or None if it is not one."""
     return array_items(lexeme.string or "")
 
 
 def _among(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:
-    """IN for a comparison with ANY or ALL of a list that is written down: its texts are read as what they meet."""
+    """Rewrite `= ANY` or `<> ALL` of a literal as [NOT] IN, so that its strings take the other operand's type."""
     word = _AMONG.get(
         " ".join(text_at(lexemes, place).upper() for place in (index - 3, index - 2, index - 1, index + 1))
     )
@@ -60,9 +60,9 @@ def _among(lexemes: list[Lexeme], index: int, found: str) -> Edit | None:
 
 
 def _is_array(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a text stands alone in ANY(…) or ALL(…), or is cast to an array, also in parentheses of its own.
+    """Return whether a string, which may be parenthesized, is used as an array.
 
-    Or it is the default of a column of arrays.
+    That is so if it is the argument of ANY or ALL, is cast to an array, or is the default of an array column.
     """
     before, behind = index - 1, index + 1
     if text_at(lexemes, before).upper() == "DEFAULT" and text_at(lexemes, behind) != "::":
@@ -72,7 +72,7 @@ def _is_array(lexemes: list[Lexeme], index: int) -> bool:
             return True
         before, behind = before - 1, behind + 1
     if text_at(lexemes, behind) != "::" or folded_at(lexemes, behind + 1).startswith("reg"):
-        return False  # Names of what has an OID are looked up by `missing_types.py`.
+        return False  # `missing_types.py` resolves object names to OIDs.
     while folded_at(lexemes, behind + 1) or text_at(lexemes, behind + 1) == ".":
         behind += 1  # A type may have several words, and a schema.
     if text_at(lexemes, behind + 1) == "(":
@@ -81,7 +81,7 @@ def _is_array(lexemes: list[Lexeme], index: int) -> bool:
 
 
 def _is_of_arrays(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether what a definition says of a column before `index` has the type of an array."""
+    """Return whether the column definition before `index` has an array type."""
     depth = 0
     for place in range(index - 1, -1, -1):
         text = lexemes[place].text

@@ -1,11 +1,12 @@
-r"""Bytes as PostgreSQL's clients write them into a text, as DuckDB writes its own.
+r"""This module translates PostgreSQL's `bytea` literals and casts into DuckDB's escape syntax.
 
     '\x4142'::bytea, bytea '\101\000'           'AB'::bytea, bytea 'A\x00'
-    note::bytea, where `note` is a text         what reads the text at run time
+    note::bytea, where `note` is a string       an expression that decodes it at run time
 
-Drivers that put values into the text themselves send bytes so. Casts spelled BLOB are DuckDB's, with its escapes.
-Promises: a text that means no bytes is an error (22P02), never other bytes.
-Leaves to others: texts without a cast (`untyped.py`), parameters (`duckraft.proxy.postgres.values`).
+Drivers that interpolate parameters send bytes this way. Casts to BLOB keep DuckDB's escapes. Invalid input causes an
+error (22P02), never different bytes.
+
+`untyped.py` handles strings without a cast, and `duckraft.proxy.postgres.values` handles parameters.
 """
 
 from __future__ import annotations
@@ -37,11 +38,11 @@ _BEHIND = (
     " + CAST(the_part[3] AS INTEGER) * 8 + CAST(the_part[4] AS INTEGER))"
     " ELSE hex(the_part) END), '')) END)[1]"
 )
-"""Around a value: it is read as PostgreSQL reads a text of bytes, if it is a text."""
+"""`_BEFORE` and this suffix wrap a value, so that a string is decoded as PostgreSQL's `bytea` input."""
 
 
 def read(text: str) -> bytes:
-    """The bytes that a text of PostgreSQL's means. Raises ValueError."""
+    """Decode PostgreSQL's text format for `bytea`. Raises ValueError."""
     if text.startswith("\\x"):
         return bytes.fromhex(text[2:])
     data = text.encode()
@@ -51,9 +52,9 @@ def read(text: str) -> bytes:
 
 
 def literal(lexeme: Lexeme) -> Edit | None:
-    """The text for DuckDB in the place of one that stands for bytes, or for an array of them.
+    """Return the edit that converts a literal of `bytea` or `bytea[]` to DuckDB's syntax.
 
-    None for what PostgreSQL would not read so either. Raises DataError.
+    Return None if the lexeme has no string value. Raises DataError.
     """
     items = items_of(lexeme)
     if items is not None:
@@ -64,7 +65,7 @@ def literal(lexeme: Lexeme) -> Edit | None:
 
 
 def _written(text: str, lexeme: Lexeme) -> str:
-    """The text that DuckDB reads as the bytes which PostgreSQL's means."""
+    """Convert PostgreSQL's text for a `bytea` value to DuckDB's."""
     try:
         return read(text).decode("latin-1").translate(_AS_DUCKDB)
     except ValueError:
@@ -74,7 +75,7 @@ def _written(text: str, lexeme: Lexeme) -> str:
 
 
 def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What is to be changed where a text says `bytea`. Raises DataError."""
+    """Yield the edits for each use of the type `bytea`. Raises DataError."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper != "BYTEA":
             continue
@@ -89,7 +90,7 @@ def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
-    """The text that a definition gives as the default of a column whose type ends before `index`."""
+    """Return the DEFAULT value, if any, of the column whose type ends before `index`."""
     depth = 0
     for place in range(index, len(lexemes) - 1):
         text = lexemes[place].text
@@ -109,7 +110,7 @@ def _literals(lexemes: Iterable[Lexeme]) -> Iterator[Edit]:
 
 
 def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> Iterator[Edit]:
-    """A cast whose `::` or AS is at `at`, and whose type at `kind`."""
+    """Yield the edits for a cast whose `::` or AS is at `at`, and whose type is at `kind`."""
     first = operand_start(lexemes, at) if is_operator else opening_of(lexemes, at) + 1
     inner, end = first, at
     while text_at(lexemes, inner) == "(" and matching_parenthesis(lexemes, inner) == end - 1:
@@ -119,7 +120,7 @@ def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> It
         yield from _literals(operand)
     elif (
         len(operand) != 1 or operand[0].kind is not Kind.PARAMETER
-    ):  # The value of one is of this type already.
+    ):  # A parameter's value already has this type.
         opening = lexemes[first] if is_operator else lexemes[first - 2]
         closing = lexemes[kind] if is_operator else lexemes[kind + 1]
         yield Edit(opening.start, opening.start if is_operator else lexemes[first - 1].end, _BEFORE)

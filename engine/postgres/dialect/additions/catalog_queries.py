@@ -1,19 +1,19 @@
-"""Rewrites what a PostgreSQL client asks of the catalog into what DuckDB can answer over our relations.
+"""This module rewrites queries of PostgreSQL's catalog to use the emulated relations and functions.
 
-Only names, types and a few forms that DuckDB's grammar lacks change; everything else stays as it was written.
+Only names, types and a few constructs that DuckDB's grammar lacks are changed.
 
-    pg_catalog.pg_class, pg_class                 our relation
-    pg_catalog.format_type(…), version()          our macro; other functions lose `pg_catalog.`
+    pg_catalog.pg_class, pg_class                 the emulated relation
+    pg_catalog.format_type(…), version()          the emulating macro; other functions lose `pg_catalog.`
     'orders'::regclass, oid::regclass             the OID of a name, the name of an OID
     x::name, x::"char", x::information_schema.…   DuckDB's type
     OPERATOR(pg_catalog.~), COLLATE pg_catalog."default"
-    tags = '{a,b}', where tags is the catalog's   lists as DuckDB writes them
-    public.t, SCHEMA public                       `main`, unless there is a schema of this name
+    tags = '{a,b}', for a catalog column          a DuckDB list literal
+    public.t, SCHEMA public                       `main`, unless a schema `public` exists
     pg_temp.t                                     `temp`
-    duckraft.public.t                             the same without the name of the database
+    duckraft.public.t                             the same without the database name
 
-Leaves to others: forms of PostgreSQL's that are not about names (`forms.py`, `arrays.py`, `renamed_functions.py`,
-`substrings.py`), filling the relations (`pg_catalog/population.py`).
+Constructs other than names are handled in `forms.py`, `arrays.py`, `renamed_functions.py` and `substrings.py`.
+`pg_catalog/population.py` fills the relations.
 """
 
 from __future__ import annotations
@@ -54,18 +54,18 @@ from .words import names_among_words
 _CATALOGS = frozenset({"pg_catalog", "information_schema"})
 _WITHOUT_PARENTHESES = {"current_catalog": "current_database", "current_schema": "current_schema"}
 _CLOCKS = frozenset({"statement_timestamp", "clock_timestamp"})
-"""What DuckDB has no function for; `now()` is as of the statement here."""
+"""DuckDB lacks these functions. They become `now()`, which gives the statement's time here."""
 _IN_HOME = re.compile(rf"^'\"?{HOME}\"?[.]")
 _USERS = frozenset({"session_user", "current_user", "current_role"})
 
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """What a text's meaning depends on.
+    """This holds the session state on which the rewrite depends.
 
-    user: who asks. has_public: whether the user has made a schema `public`. process: the number of the session.
-    has_schema, has_macro, has_type: whether the user has made one of this name. time_zone: gives the session's.
-    database: its name. path: the session's search path, if it has set one.
+    `user` is the current user, `process` the session's PID, and `path` its search path if one is set. `has_public` says
+    whether a real schema `public` exists. `has_schema`, `has_macro` and `has_type` test for user-defined objects by
+    name.
     """
 
     user: str
@@ -81,7 +81,7 @@ class Meaning:
 
     @property
     def schemas_sql(self) -> str:
-        """A list of the schemas that are searched."""
+        """Return SQL for the list of schemas on the search path."""
         names = ["main"] if self.path is None else [place.schema for place in self.path.places]
         shown = [
             self.home if name == "main" else name for name in names if name == "main" or self.has_schema(name)
@@ -90,12 +90,12 @@ class Meaning:
 
     @property
     def home(self) -> str:
-        """What `main` is called."""
+        """Return the name under which clients see the schema `main`."""
         return "main" if self.has_public else HOME
 
 
 def rewritten(sql: str, meaning: Meaning) -> str:
-    """The text for DuckDB; the same object if nothing changes. Raises errors.NotSupportedError."""
+    """Return the statement for DuckDB, or the same object if it is unchanged. Raises errors.NotSupportedError."""
     lexemes = significant(sql)
     edits = _without_database(lexemes, meaning)
     edits += [
@@ -120,9 +120,9 @@ def rewritten(sql: str, meaning: Meaning) -> str:
 
 
 def _without_database(lexemes: list[Lexeme], meaning: Meaning) -> list[Edit]:
-    """What takes the database out of `duckraft.schema.name`, here and in the lexemes.
+    """Return the edits that remove the database from `duckraft.schema.name`, and remove it from `lexemes` too.
 
-    `duckraft` is a schema as well, with tables of its own: `duckraft.tables.rows` is a column.
+    `duckraft` is also a schema with its own tables, so `duckraft.tables.rows` is a column.
     """
     edits: list[Edit] = []
     for index in range(len(lexemes) - 5, -1, -1):
@@ -152,7 +152,7 @@ def _edits(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
 
 
 def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit, None, int]:
-    """What a name at `index` means here; returns the index behind it."""
+    """Yield the edits for the name at `index`, and return the index after it."""
     lexeme, name = lexemes[index], folded_at(lexemes, index)
     follows, before = text_at(lexemes, index + 1), text_at(lexemes, index - 1)
     if before == ".":
@@ -231,7 +231,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
 
 
 def _user(lexemes: list[Lexeme], index: int, meaning: Meaning) -> str:
-    """Return the SQL for `current_user` or `session_user`. A definition reads it whenever it is used."""
+    """Return the SQL for `current_user` or `session_user`. Stored definitions evaluate it on each use."""
     is_session, head = lexemes[index].upper == "SESSION_USER", {one.upper for one in lexemes[:5]}
     is_body = (
         "CREATE" in head
@@ -245,7 +245,7 @@ def _user(lexemes: list[Lexeme], index: int, meaning: Meaning) -> str:
 
 
 def _writes(lexemes: list[Lexeme]) -> bool:
-    """Whether a statement may run on shards, which have none of our macros."""
+    """Return whether a statement may run on shards, which lack the catalog macros."""
     return any(
         lexeme.upper in ("INSERT", "UPDATE", "DELETE", "MERGE", "CREATE", "ALTER") for lexeme in lexemes
     )
@@ -259,7 +259,7 @@ def _constant(function: str, meaning: Meaning) -> str:
 
 
 def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: Meaning) -> Iterator[Edit]:
-    """In a write, the body of a macro that reads no table in place of its call, whose name spans `first` to `last`."""
+    """In a write, inline the call of a macro that reads no table. Its name spans `first` to `last`."""
     name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
     if (
         closing is None
@@ -280,16 +280,16 @@ def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: Meaning) -> 
 
 
 def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a statement such as CREATE SCHEMA [IF NOT EXISTS] names a schema at `index`."""
+    """Return whether a statement such as CREATE SCHEMA [IF NOT EXISTS] names a schema at `index`."""
     while text_at(lexemes, index - 1).upper() in ("IF", "NOT", "EXISTS"):
         index -= 1
     return text_at(lexemes, index - 1).upper() == "SCHEMA"
 
 
 def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Edit]:
-    """An argument that is not written: who asks for a right, or where, or in which session. index: of the name.
+    """Add the implicit argument of the function at `index`: the user, the search path or the PID.
 
-    And the schema in the name of a sequence, which is a text.
+    Also translate the schema in a sequence name, which is passed as a string.
     """
     name = folded_at(lexemes, index)
     full = 3 if name in RELATION_CHECKS else 4 if name == "has_column_privilege" else 0
@@ -309,7 +309,7 @@ def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Ed
 
 
 def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]:
-    """`pg_catalog.name` or `information_schema.name`: ours, or DuckDB's without the schema."""
+    """Map `pg_catalog.name` or `information_schema.name` to the emulated object, or else to DuckDB's own."""
     name = folded_at(lexemes, index + 2)
     start, end = lexemes[index].start, lexemes[index + 2].end
     is_call = text_at(lexemes, index + 3) == "("
@@ -329,10 +329,10 @@ def _qualified(lexemes: list[Lexeme], index: int, schema: str) -> Iterator[Edit]
 
 
 def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, None, int]:
-    """A call of current_setting, whose name is from `first` to `last`: the value, where PostgreSQL's is asked for.
+    """Rewrite a call of `current_setting`, whose name spans `first` to `last`.
 
-    A setting of the engine is asked for by DuckDB's function, which takes none but constant names. A custom setting is
-    a variable of the session.
+    A PostgreSQL setting is replaced by its value. An engine setting is read with DuckDB's function, which accepts only
+    constant names. A custom setting is a session variable.
     """
     from ...pg_catalog.static import SETTINGS
 
@@ -366,9 +366,9 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
 
 
 def _strings(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
-    """PostgreSQL's text of an array as DuckDB's, and `main` as it is called here.
+    """Convert array literals to DuckDB's syntax, and the schema name `main` to `public`.
 
-    Only in a text about the catalog: in the user's tables a text means what it says.
+    This applies only to catalog queries, because strings for user tables must not change.
     """
     for index, lexeme in enumerate(lexemes):
         text = lexeme.text
@@ -383,7 +383,7 @@ def _strings(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
 
 
 def _names_schema(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a text is compared with the name of a schema, as far as can be seen, or cast to a schema."""
+    """Return whether a string appears to be compared with a schema name, or is cast to `regnamespace`."""
     before = text_at(lexemes, index - 1)
     in_list = before == "(" and text_at(lexemes, index - 2).upper() == "IN"
     is_cast = text_at(lexemes, index + 1) == "::" and folded_at(lexemes, index + 2) == "regnamespace"

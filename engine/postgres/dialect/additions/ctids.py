@@ -1,11 +1,11 @@
-"""`ctid`, by which PostgreSQL's clients read a table in parts, and find rows again that they change.
+"""This module emulates `ctid`, which clients use to read a table in ranges and to find rows again for writes.
 
-DuckDB's postgres extension asks for the rows of `ctid BETWEEN '(0,0)'::tid AND '(1000,0)'::tid`, and deletes and
-updates those with the ctids that it has read. A row has no lasting place here. Its ctid is made of its key, or of all
-its values where the table has none: it is the same on every shard and node, whatever else changes. Whole numbers as
-keys are in it as they are. Of every other key it has a part of the hash: a change that could mean two different rows is
-refused.
-Promises: never another row than the one that was read. Rows that are equal in all columns have one ctid.
+DuckDB's postgres extension reads `ctid BETWEEN '(0,0)'::tid AND '(1000,0)'::tid`, and deletes and updates rows by the
+ctids that it has read. Rows have no stable location here, so a ctid is derived from the primary key, or from all
+columns if there is none. It is the same on every shard and node, whatever else changes. An integer key is encoded
+directly. Any other key is hashed, and a write whose ctid matches two different rows is rejected.
+
+A write never affects a row other than the one that was read. Rows that are equal in all columns share a ctid.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from ....types import quote_identifier
 from ...pg_catalog.contents import HOME
 
 _OFFSETS = 32_767
-"""Rows of a page: clients read the number of a page as 32 bits with a sign, and that in it as 16."""
+"""A page has this many rows. Clients read the page number as a signed 32-bit value, and the offset as 16 bits."""
 _KEYS = 17_500_000_000_000
-"""Whole numbers from minus this up to this are told as they are; above twice this is the place of hashes."""
+"""Integer keys up to this magnitude are encoded directly. Hashes occupy the range above twice this value."""
 _HASHED = 2 * _KEYS
 _SHORT = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
 _WHOLE = _SHORT | {"BIGINT", "UBIGINT"}
@@ -38,7 +38,7 @@ _TOO_ALIKE = "error('two rows have the same ctid: name them by their values')"
 
 @dataclass(frozen=True, slots=True)
 class _Rows:
-    """The table whose ctids are meant. name: as it stands in the text. called: what its columns are qualified with."""
+    """This class builds ctid expressions for a table. `name` is as written, and `called` qualifies its columns."""
 
     table: Table
     name: str
@@ -46,24 +46,24 @@ class _Rows:
 
     @property
     def key(self) -> str:
-        """The column that is the whole key and a whole number; empty if there is none."""
+        """Return the primary key if it is a single integer column, or else an empty string."""
         kinds = {column.name: column.type for column in self.table.columns}
         names = self.table.primary_key
         return names[0] if len(names) == 1 and kinds.get(names[0]) in _WHOLE else ""
 
     @property
     def is_exact(self) -> bool:
-        """Whether no two rows can have the same ctid."""
+        """Return whether ctids are guaranteed to be unique."""
         return any(column.name == self.key and column.type in _SHORT for column in self.table.columns)
 
     def identity(self, called: str) -> str:
-        """What tells a row from all others, as a text."""
+        """Return SQL for a string that identifies a row."""
         names = self.table.primary_key or [column.name for column in self.table.columns]
         listed = ", ".join(f"CAST({called}.{quote_identifier(name)} AS VARCHAR)" for name in names)
         return f"CAST(to_json([{listed}]) AS VARCHAR)"
 
     def number(self, called: str) -> str:
-        """The number of a row, of which its ctid is made."""
+        """Return SQL for the row number from which the ctid is derived."""
         hashed = (
             f"{_HASHED} + CAST('0x' || substr(md5({self.identity(called)}), 1, 15) AS BIGINT) % {_HASHED}"
         )
@@ -75,7 +75,7 @@ class _Rows:
         return f"(CASE WHEN {key} >= -{_KEYS} AND {key} < {_KEYS} THEN {key} + {_KEYS} ELSE {hashed} END)"
 
     def has_numbers(self, numbers: list[int]) -> str:
-        """The condition for the rows with these numbers."""
+        """Return a condition that selects the rows with these numbers."""
         listed = ", ".join(map(str, numbers))
         if self.key and max(numbers) < _HASHED:
             keys = ", ".join(str(number - _KEYS) for number in numbers)
@@ -83,15 +83,15 @@ class _Rows:
         return f"{self.number(self.called)} IN ({listed}){self._guard(listed)}"
 
     def has_number_of(self, value: str, source: str) -> str:
-        """The condition for the rows whose ctid is a column of `source`."""
-        # DuckDB's extension puts them into quotes.
+        """Return a condition that selects the rows whose ctid is in the column `value` of `source`."""
+        # DuckDB's extension quotes the ctids.
         parts = [f"CAST(split_part(trim({value}, '''() '), ',', {part}) AS BIGINT)" for part in (1, 2)]
         number = f"({parts[0]} * {_OFFSETS} + {parts[1]} - 1)"
         guard = "" if self.is_exact else self._guard(f"SELECT {number} FROM {source}")
         return f"{self.number(self.called)} = {number}{guard}"
 
     def _guard(self, numbers: str) -> str:
-        """What fails if one of the numbers means several rows."""
+        """Return a condition that raises an error if one of the numbers matches different rows."""
         alike = (
             f"SELECT count(DISTINCT {self.identity('one')}) AS alike FROM {self.name} AS one"
             f" WHERE {self.number('one')} IN ({numbers}) GROUP BY {self.number('one')}"
@@ -102,7 +102,7 @@ class _Rows:
 
 
 def with_ctids(context: Context, sql: str) -> str:
-    """The text without the word `ctid`; the same object if that means no table's. Raises NotSupportedError."""
+    """Rewrite uses of `ctid`, or return the same object if none is a system column. Raises NotSupportedError."""
     lexemes = significant(sql)
     places = [index for index in range(len(lexemes)) if folded_at(lexemes, index) == "ctid"]
     rows = _rows(context, sql, lexemes) if places else None
@@ -115,7 +115,7 @@ def with_ctids(context: Context, sql: str) -> str:
 
 
 def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
-    """The table that a statement reads or changes first."""
+    """Return the first table that a statement reads or writes, or None if it is not in the catalog."""
     words = [lexeme.upper for lexeme in lexemes]
     verb = next((word for word in words if word in _VERBS or word == "SELECT"), "")
     if not verb or (verb != "UPDATE" and "FROM" not in words):
@@ -140,7 +140,7 @@ def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
 
 
 def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator[Edit]:
-    """What is to be changed about the `ctid` at `index`. Raises NotSupportedError."""
+    """Yield the edits for the `ctid` at `index`. Raises NotSupportedError."""
     first = index - 2 if text_at(lexemes, index - 1) == "." else index
     start, follows = lexemes[first].start, text_at(lexemes, index + 1).upper()
     if first != index and folded_at(lexemes, first) != _folded(rows.called):
@@ -152,7 +152,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
         if upper is not None:
             low += text_at(lexemes, index + 2).endswith(
                 ",0)'"
-            )  # No row has this place: the next one is meant.
+            )  # No row has offset 0, so start at the next one.
             condition = "true"
             if low > 0 or upper[0] < _OFFSETS << 31:
                 condition = f"({rows.number(rows.called)} BETWEEN {low} AND {upper[0]})"
@@ -187,7 +187,7 @@ def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator
 
 
 def _literal(lexemes: list[Lexeme], index: int) -> tuple[int, int] | None:
-    """The number of the row with the ctid that is written at `index`, and the index behind it."""
+    """Return the row number of the ctid literal at `index` and the index after it, or None."""
     text = lexemes[index].string if index < len(lexemes) else None
     found = _TID.fullmatch(text) if text is not None else None
     if found is None:

@@ -1,18 +1,18 @@
-"""Forms of PostgreSQL's SQL that DuckDB lacks, in a text about the catalog.
+r"""This module rewrites PostgreSQL constructs that catalog queries use and DuckDB lacks.
 
-    FROM f(x) [AS a]                      a function that gives one value: a row of one column
-    SELECT generate_series(1, n)          a row for each
-    indkey[0]                             vectors count from 0
+    FROM f(x) [AS a]                      a scalar function becomes a row with one column
+    SELECT generate_series(1, n)          one row per value
+    indkey[0]                             vectors are indexed from 0
     = ANY(ARRAY(SELECT …))                = ANY(SELECT …)
-    pg_proc.oid = typreceive              functions of types go by their names
-    relname LIKE 'pg\\_%'                 a backslash escapes
-    t.xmin                                nothing has changed: 0
-    format('%I', …)                       our macro; elsewhere it is DuckDB's function
-    (d).*                                 the fields of a value, in any text: d.*
-    EXISTS (SELECT FROM …)                rows without columns, in any text: one that stands for none
+    pg_proc.oid = typreceive              a type's functions are compared by name
+    relname LIKE 'pg\_%'                  a backslash escapes
+    t.xmin                                always 0
+    format('%I', …)                       the emulating macro; elsewhere it is DuckDB's function
+    (d).*                                 d.*, in any statement
+    EXISTS (SELECT FROM …)                a placeholder column is added, in any statement
 
-Leaves to others: names and casts (`catalog_queries.py`, `missing_types.py`), functions that any text may call
-(`renamed_functions.py`).
+Names and casts are handled in `catalog_queries.py` and `missing_types.py`, and general functions in
+`renamed_functions.py`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from ...pg_catalog.layout import SCHEMA
 from .words import as_name
 
 NO_COLUMN = "?none?"
-"""What the column is called that a query gets which has none."""
+"""This is the name of the placeholder column for an empty select list."""
 
 _SCALARS = (
     {"string_to_array", "regexp_split_to_array", "generate_subscripts"} | MACROS.keys()
@@ -59,7 +59,7 @@ _NO_ALIASES = frozenset(
 
 
 def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What is to be changed, wherever it stands."""
+    """Yield the edits for the constructs of a catalog query."""
     for index, lexeme in enumerate(lexemes):
         name, follows = folded_at(lexemes, index), text_at(lexemes, index + 1)
         if name in _VECTORS and follows == "[":
@@ -76,7 +76,7 @@ def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Values all of whose fields are asked for, and rows of which none is."""
+    """Yield the edits for `(value).*` and for empty select lists."""
     for index, lexeme in enumerate(lexemes):
         is_name = text_at(lexemes, index - 1).upper() in ("AS", ".")
         is_empty = text_at(lexemes, index + 1).upper() in ("FROM", "WHERE", ")", ";", "")
@@ -89,7 +89,7 @@ def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def functions_in_from(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Functions that give one value, where a FROM has them."""
+    """Yield the edits for scalar functions in a FROM clause."""
     for index in range(len(lexemes) - 1):
         name = folded_at(lexemes, index)
         if name in _SCALARS and lexemes[index + 1].text == "(" and is_in_from(lexemes, index):
@@ -99,13 +99,13 @@ def functions_in_from(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def of_vector(lexemes: list[Lexeme], opening: int) -> bool:
-    """Whether the first argument is a column that PostgreSQL counts from 0."""
+    """Return whether the first argument is a vector column, which PostgreSQL indexes from 0."""
     comma = next((i for i in range(opening, len(lexemes)) if lexemes[i].text == ","), opening)
     return folded_at(lexemes, comma - 1) in _VECTORS
 
 
 def _call(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
-    """A call of the function at `index`, whose arguments end at `closing`."""
+    """Yield the edits for the call at `index`, whose arguments end at `closing`."""
     lexeme = lexemes[index]
     if name == "format" and lexeme.kind is Kind.WORD:
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.formatted")
@@ -119,7 +119,7 @@ def _call(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterato
 
 
 def _scalar_in_from(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
-    """A function that gives one value, or the rows of one column, in a FROM: the column has the item's name."""
+    """Wrap a single-column function in FROM in a subquery, whose column is named after the FROM item."""
     first = index - 2 if text_at(lexemes, index - 1) == "." else index
     end = lexemes[closing].end
     alias = alias_behind(lexemes, closing)
@@ -136,13 +136,13 @@ def _scalar_in_from(lexemes: list[Lexeme], index: int, name: str, closing: int) 
 
 
 def alias_behind(lexemes: list[Lexeme], closing: int) -> int | None:
-    """The index of the alias of an item in a FROM that ends at `closing`; None if it has none."""
+    """Return the index of the alias of the FROM item that ends at `closing`, or None if it has none."""
     alias = closing + (2 if text_at(lexemes, closing + 1).upper() == "AS" else 1)
     return alias if folded_at(lexemes, alias) and lexemes[alias].upper not in _NO_ALIASES else None
 
 
 def unnest_of_several(lexemes: list[Lexeme], index: int, closing: int) -> Iterator[Edit]:
-    """Lists side by side, and the number of each row if that is asked for."""
+    """Rewrite a multi-argument `unnest` as parallel columns, with row numbers for WITH ORDINALITY."""
     yield Edit(lexemes[index].start, lexemes[index].start, "(SELECT ")
     between = commas(lexemes, index + 1, closing)
     for comma in between:
@@ -160,7 +160,7 @@ def unnest_of_several(lexemes: list[Lexeme], index: int, closing: int) -> Iterat
 
 
 def _subscript(lexemes: list[Lexeme], opening: int) -> Iterator[Edit]:
-    """An element of a vector, or a part of it."""
+    """Shift a vector subscript or slice from 0-based to 1-based."""
     depth = 0
     for lexeme in lexemes[opening:]:
         depth += (lexeme.text in ("[", "(")) - (lexeme.text in ("]", ")"))
@@ -171,7 +171,7 @@ def _subscript(lexemes: list[Lexeme], opening: int) -> Iterator[Edit]:
 
 
 def _function_of_type(lexemes: list[Lexeme], index: int) -> Iterator[Edit]:
-    """A function of a type beside the OID of one, or beside 0 for none: by their names, which such a column holds."""
+    """Rewrite a comparison of a column such as `typinput` with an OID or 0 to use names, which the column holds."""
     if text_at(lexemes, index + 1) in ("=", "<>", "!=") and text_at(lexemes, index + 2) == "0":
         yield Edit(lexemes[index + 2].start, lexemes[index + 2].end, "'-'")
         return
@@ -186,7 +186,7 @@ def _function_of_type(lexemes: list[Lexeme], index: int) -> Iterator[Edit]:
 
 
 def is_in_from(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether an item stands in the list of a query's FROM, not in `trim(x FROM y)` or behind IS DISTINCT FROM."""
+    """Return whether an item is in a FROM clause, as opposed to `trim(x FROM y)` or IS DISTINCT FROM."""
     found = False
     for place in outermost_before(lexemes, index):
         word, before = lexemes[place].upper, text_at(lexemes, place - 1).upper()

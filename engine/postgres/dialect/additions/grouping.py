@@ -1,10 +1,10 @@
-"""A GROUP BY of a table's primary key, beside which PostgreSQL lets a query name all columns of that table.
+"""This module lets a query that groups by a primary key select the table's other columns, as in PostgreSQL.
 
     SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id
     SELECT a.id, a.name, count(b.id) FROM a JOIN b … GROUP BY a.id, a.name
 
-Promises: the groups stay the same, since the key tells the row. Where it is not certain that a name means such a
-table, or its key, the text stays, and DuckDB judges it.
+The groups stay the same, since the key determines the row. If a name cannot be resolved with certainty, the statement
+is left for DuckDB to accept or reject.
 """
 
 from __future__ import annotations
@@ -28,19 +28,19 @@ _BEHIND_QUERY = frozenset({"UNION", "EXCEPT", "INTERSECT", "RETURNING", "ON", "S
 _BEHIND_GROUPS = _BEHIND_QUERY | {"HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR"}
 _UNCERTAIN = frozenset({"ALL", "DISTINCT", "ROLLUP", "CUBE", "GROUPING", "PIVOT", "UNPIVOT", "SEMI", "ANTI"})
 _AGGREGATES = frozenset({"COUNT", "SUM", "AVG", "MIN", "MAX", "ARRAY_AGG", "STRING_AGG", "ANY_VALUE"})
-"""The usual ones. A column inside of another is grouped by although it need not be, which does no harm."""
+"""These are the common aggregates. A column inside any other is grouped by needlessly, which is harmless."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """A table in a FROM. called: what its columns are qualified with, folded."""
+    """This is a table in a FROM clause. `called` is the folded name that qualifies its columns."""
 
     table: Table
     called: str
 
 
 def with_dependent_columns(sql: str, lookup: Lookup) -> str:
-    """The text in which such columns are grouped by, too; the same object if there are none."""
+    """Add functionally dependent columns to each GROUP BY. Return the same object if there are none."""
     reader = Reader(sql)
     edits = [
         edit
@@ -52,7 +52,7 @@ def with_dependent_columns(sql: str, lookup: Lookup) -> str:
 
 
 def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
-    """What is put behind the GROUP BY at this index."""
+    """Yield the edits that append columns to the GROUP BY at index `group`."""
     before = _level(reader, range(group, -1, -1), frozenset({"SELECT"}))
     select, end = before[-1] - 1, _level(reader, range(group, reader.end), _BEHIND_GROUPS)[-1] + 1
     own = [at for at in range(select, end) if reader.depths[at] == reader.depths[group]]
@@ -67,7 +67,7 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
     grouped = {_column(reader, items, *span) for span in reader.listed(group + 2, end)}
     last = _level(reader, range(group, reader.end), _BEHIND_QUERY)[-1] + 1
     named = {*_named(reader, select + 1, start), *_named(reader, end, last)}
-    is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then be of several tables.
+    is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then belong to several tables.
     for source in _sources(reader, [at for at in own if start <= at < group], lookup):
         known = {name for called, name in grouped if called == source.called or not (called or is_shared)}
         key = set(map(folded, source.table.primary_key))
@@ -80,7 +80,7 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
 
 
 def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[int]:
-    """These indexes, and those inside of parenthesized joins between `start` and `end`, as pg_dump writes them."""
+    """Extend `own` with the indexes inside parenthesized joins, which pg_dump writes, from `start` to `end`."""
     found = list(own)
     for at in found:
         closing = reader.closing(at) if start < at < end and reader.symbol(at) == "(" else None
@@ -98,7 +98,7 @@ def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[in
 
 
 def _begins_source(reader: Reader, at: int) -> bool:
-    """Whether an item of FROM follows, perhaps inside of parentheses."""
+    """Return whether a FROM item follows, possibly in parentheses."""
     while reader.symbol(at) == "(":
         at -= 1
     return (reader.word(at) in ("FROM", "JOIN") and reader.word(at - 1) != "DISTINCT") or reader.symbol(
@@ -107,7 +107,7 @@ def _begins_source(reader: Reader, at: int) -> bool:
 
 
 def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
-    """These indexes, until the parenthesis of the first is left or one of these words stands in it."""
+    """Return the indexes up to the enclosing parenthesis, or up to one of `ends` at the same depth."""
     depth, found = reader.depths[indexes[0]], list[int]()
     for at in indexes:
         is_end = reader.depths[at] == depth and reader.word(at) in ends and reader.symbol(at - 1) != "."
@@ -118,7 +118,7 @@ def _level(reader: Reader, indexes: range, ends: frozenset[str]) -> list[int]:
 
 
 def _column(reader: Reader, items: list[tuple[int, int]], first: int, last: int) -> tuple[str, str]:
-    """(table, column) of what is grouped by, folded; empty what is not written, and both if it is no column."""
+    """Return the folded (table, column) of a grouping key. Omitted parts are empty, and both for an expression."""
     lexemes = reader.lexemes
     if last - first == 1 and lexemes[first].text in map(str, range(1, len(items) + 1)):
         number = int(lexemes[first].text)
@@ -132,7 +132,7 @@ def _column(reader: Reader, items: list[tuple[int, int]], first: int, last: int)
 
 
 def _named(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
-    """(table, column) of the names and stars outside of aggregates."""
+    """Yield (table, column) for the names and stars outside aggregates."""
     lexemes, index = reader.lexemes, start
     while index < end:
         if reader.word(index) in _AGGREGATES and reader.symbol(index + 1) == "(":
@@ -147,7 +147,7 @@ def _named(reader: Reader, start: int, end: int) -> Iterator[tuple[str, str]]:
 
 
 def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source]:
-    """The tables of a FROM. own: the indexes from it to the GROUP BY that are in no further parenthesis."""
+    """Yield the tables of a FROM clause. `own` holds the top-level indexes from FROM to GROUP BY."""
     lexemes = reader.lexemes
     for at in own:
         is_inside = reader.symbol(at) != "(" or at + 1 in own
@@ -162,7 +162,7 @@ def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source
 
 
 def _may_be_of_with(reader: Reader, name: str) -> bool:
-    """Whether a WITH may give a query this name, which then hides the table."""
+    """Return whether a CTE of this name may shadow the table."""
     return any(
         folded(reader.lexemes[at].identifier) == folded(name)
         and (

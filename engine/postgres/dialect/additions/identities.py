@@ -1,10 +1,10 @@
-"""Columns that are GENERATED ALWAYS AS IDENTITY: no statement gives them a value unless it says that it means to.
+"""This module rejects explicit values for GENERATED ALWAYS AS IDENTITY columns, unless OVERRIDING is given.
 
     INSERT INTO t (id, n) OVERRIDING SYSTEM VALUE VALUES (7, 'a')      INSERT INTO t (id, n) VALUES (7, 'a')
     INSERT INTO t (id, n) OVERRIDING USER VALUE VALUES (7, 'a')        INSERT INTO t (id, n) VALUES (DEFAULT, 'a')
 
-COPY gives them values, as in PostgreSQL, and so does DuckDB's SQL, to which they are columns with a default.
-Leaves to others: making them (`duckraft.engine.postgres.ddl.serial_columns`).
+COPY may supply values, as in PostgreSQL. So may DuckDB's SQL, which sees ordinary columns with a default.
+`duckraft.engine.postgres.ddl.serial_columns` creates the columns.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ _SETS_DEFAULT = r'(?:^|,)\s*"?{}"?\s*=\s*default\b'
 
 
 def without_overriding(context: Context, sql: str) -> str:
-    """The text for DuckDB. Raises ProgrammingError (428C9) for a value that a column does not take."""
+    """Apply and remove the OVERRIDING clause. Raises ProgrammingError (428C9) for a forbidden identity value."""
     sql, overriding = _blanked(sql)
     parts = parse_insert(sql)
     change = parse_change(sql) if parts is None else None
@@ -57,7 +57,7 @@ def without_overriding(context: Context, sql: str) -> str:
 
 
 def _blanked(sql: str) -> tuple[str, str]:
-    """The text with blanks in the place of OVERRIDING … VALUE, and the word between these."""
+    """Return the statement with OVERRIDING … VALUE blanked out, and the clause's SYSTEM or USER."""
     lexemes = significant(sql)
     for first, whose, last in zip(lexemes, lexemes[1:], lexemes[2:], strict=False):
         if (first.upper, last.upper) == ("OVERRIDING", "VALUE") and whose.upper in ("SYSTEM", "USER"):
@@ -66,7 +66,7 @@ def _blanked(sql: str) -> tuple[str, str]:
 
 
 def _identities(context: Context, table: Table) -> dict[str, str]:
-    """ALWAYS or BY DEFAULT for each such column, by its folded name."""
+    """Return ALWAYS or BY DEFAULT for each identity column, by folded name."""
     if not any(one.identity and one.owner == table.key for one in context.gateway.catalog.sequences):
         return {}
     found = column_sequences(context.gateway, table)
@@ -74,7 +74,7 @@ def _identities(context: Context, table: Table) -> dict[str, str]:
 
 
 def _inserted(parts: InsertParts, table: Table) -> Iterator[tuple[str, Piece]]:
-    """Each value that is not DEFAULT, with its column; those of a query stand nowhere."""
+    """Yield each non-DEFAULT value with its column. Values from a query have no offset."""
     body = Reader(parts.body)
     start = body.find(0, "VALUES") if parts.is_values else None
     names = parts.columns or [column.name for column in table.columns]

@@ -1,4 +1,4 @@
-"""Casts to types that DuckDB lacks: to its own types, or to what looks names and OIDs up."""
+"""This module rewrites casts to types that DuckDB lacks, as casts to its own types or as OID lookups."""
 
 from __future__ import annotations
 
@@ -64,9 +64,9 @@ STORED_AS_TEXT = frozenset(
         ),
     }
 )
-"""Types of PostgreSQL and of its common extensions that DuckDB lacks. Columns hold their values as text."""
+"""DuckDB lacks these types of PostgreSQL and its common extensions, so columns store them as text."""
 _NUMBERS_OF_POSTGRESQL = frozenset({"numeric", "decimal", "dec", "float"})
-"""Those that DuckDB has under these names with fewer digits."""
+"""DuckDB has types with these names, but with less precision."""
 _NUMBERS = frozenset({"oid", "int", "int4", "int8", "integer", "bigint"})
 _COMPARISONS = frozenset({"=", "<>", "!=", "IN", "ANY"})
 _BEFORE_PARENTHESES = frozenset(
@@ -90,15 +90,15 @@ _BEFORE_PARENTHESES = frozenset(
 
 
 def is_cast(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether the AS at `index` is that of a CAST."""
+    """Return whether the AS at `index` belongs to a CAST."""
     opening = opening_of(lexemes, index)
     return opening > 0 and lexemes[opening - 1].upper in ("CAST", "TRY_CAST")
 
 
 def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> Generator[Edit, None, int]:
-    """A cast with `::` or `AS` at `index`: DuckDB's type, or what looks a name or an OID up.
+    """Rewrite the cast with `::` or `AS` at `index` to use a DuckDB type, or a lookup of a name or OID.
 
-    has_type: whether the user has made a type of this name. Returns the index at which to go on.
+    `has_type` tests for a user-defined type. Return the index at which to continue.
     """
     start = index + 1
     first = start + 2 if text_at(lexemes, start + 1) == "." else start
@@ -120,7 +120,7 @@ def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> 
             and "e" in literal.text.lower()
             and is_alone
         ):
-            # To DuckDB 1e20 is a floating-point number, whose digits it would take; a text is exact.
+            # DuckDB reads 1e20 as an inexact floating-point number, but casts a string exactly.
             yield Edit(literal.start, literal.end, quote_string(literal.text))
         fits = known.name == "numeric" and not known.modifiers and literal.kind in (Kind.STRING, Kind.NUMBER)
         yield Edit(
@@ -135,12 +135,12 @@ def cast(lexemes: list[Lexeme], index: int, has_type: Callable[[str], bool]) -> 
     elif first != start and folded_at(lexemes, start) in ("pg_catalog", "information_schema"):
         yield Edit(lexemes[start].start, lexemes[first].start, "")
     elif first != start:
-        return start  # A type of the user's, in a schema.
+        return start  # This is a schema-qualified user type.
     return first + 1
 
 
 def _is_value(lexeme: Lexeme) -> bool:
-    """Whether it is a text as a client sends it. Of anything else such a cast would compute a value."""
+    """Return whether the operand is a string, a parameter or NULL. Any other would need a real conversion."""
     return lexeme.kind in (Kind.STRING, Kind.PARAMETER) or lexeme.upper == "NULL"
 
 
@@ -184,13 +184,13 @@ def _look_up(lexemes: list[Lexeme], index: int, last: int, kind: str) -> Iterato
 
 
 def _is_asked_by_oid(lexemes: list[Lexeme], begin: int) -> bool:
-    """Whether what begins at `begin` is an argument of a function that is asked about what has an OID."""
+    """Return whether the expression at `begin` is an argument of a catalog function that expects an OID."""
     name = folded_at(lexemes, opening_of(lexemes, begin) - 1)
     return name in MACROS and (name.startswith(("pg_", "has_")) or name.endswith("_description"))
 
 
 def opening_of(lexemes: list[Lexeme], index: int) -> int:
-    """The index of the parenthesis that `index` is in."""
+    """Return the index of the opening parenthesis that encloses `index`, or 0 if there is none."""
     depth = 0
     for place in range(index - 1, -1, -1):
         text = lexemes[place].text
@@ -201,7 +201,7 @@ def opening_of(lexemes: list[Lexeme], index: int) -> int:
 
 
 def operand_start(lexemes: list[Lexeme], index: int) -> int:
-    """The index at which the operand of the `::` at `index` begins."""
+    """Return the index at which the operand of the `::` at `index` begins."""
     place = index - 1
     while True:
         if lexemes[place].text in (")", "]"):
@@ -220,7 +220,7 @@ def operand_start(lexemes: list[Lexeme], index: int) -> int:
 
 
 def _is_called(lexemes: list[Lexeme], opening: int) -> bool:
-    """Whether what stands before a parenthesis is the name of a function."""
+    """Return whether a function name precedes the parenthesis."""
     return (
         opening > 0
         and lexemes[opening - 1].kind in (Kind.WORD, Kind.QUOTED)
@@ -229,5 +229,5 @@ def _is_called(lexemes: list[Lexeme], opening: int) -> bool:
 
 
 def _opening(lexemes: list[Lexeme], closing: int) -> int:
-    """The index of what opens the parenthesis or bracket that closes at `closing`."""
+    """Return the index of the parenthesis or bracket that matches the one at `closing`."""
     return max(0, enclosing(lexemes, closing))

@@ -1,4 +1,4 @@
-"""Functions that PostgreSQL has and DuckDB has under another name or in another form, in any text.
+"""This module translates PostgreSQL functions that DuckDB has under another name or in another form.
 
     jsonb_build_object('a', b)            json_object('a', b)
     json_agg(a ORDER BY b)                to_json(array_agg(a ORDER BY b))
@@ -6,8 +6,8 @@
     to_date(a, 'DD.MM.YYYY')              CAST(strptime(a, '%d.%m.%Y') AS DATE)
     encode(a, 'hex')                      lower(hex(a))
 
-What takes their place is DuckDB's alone, so views and logs that keep it need nothing of ours.
-Leaves to others: functions about the catalog (`pg_catalog/functions.py`).
+The replacements use only DuckDB's built-ins, so views and WAL records that store them need no duckraft macros. Catalog
+functions are in `pg_catalog/functions.py`.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _JSON_TYPES = "".join(
 
 @dataclass(frozen=True, slots=True)
 class _Form:
-    """What stands for a function's name, before the parenthesis that ends its arguments, and behind the call."""
+    """`name` replaces a function's name, `inside` precedes its closing parenthesis, and `behind` follows the call."""
 
     name: str
     inside: str = ""
@@ -76,7 +76,7 @@ _CODES = {
     ("decode", "'hex'"): _Form("unhex"),
     ("decode", "'base64'"): _Form("from_base64"),
 }
-"""By function and what it is told as its second argument."""
+"""These forms are keyed by the function and its format argument."""
 _INSTEAD_OF_PG_DUMP = (
     "pg_dump is not supported. Use .dump in the duckraft shell to print the database as SQL, or EXPORT "
     "DATABASE to write it to files."
@@ -88,9 +88,9 @@ _DEFINING = frozenset({"MACRO", "FUNCTION", "EXISTS", "INTO", "TABLE"})
 def calls(
     lexemes: list[Lexeme], is_macro: Callable[[str], bool], time_zone: Callable[[], str]
 ) -> Iterator[Edit]:
-    """What is to be changed. Raises errors.NotSupportedError.
+    """Yield the edits for calls of these functions. Raises errors.NotSupportedError.
 
-    is_macro: whether the user has a macro of this name. time_zone: gives the session's.
+    `is_macro` tests for a user-defined macro, and `time_zone` returns the session's time zone.
     """
     for index, lexeme in enumerate(lexemes):
         name = folded_at(lexemes, index)
@@ -131,7 +131,7 @@ def calls(
 
 
 def _column(lexemes: list[Lexeme], index: int, form: _Form, closing: int) -> str:
-    """What gives the rows of a function in a FROM the name that they have in PostgreSQL, if the text gives none."""
+    """Return the alias that gives an unaliased set-returning function in FROM its PostgreSQL column name."""
     if not form.name.startswith("unnest") or not is_in_from(lexemes, index):
         return ""
     if alias_behind(lexemes, closing) is not None or text_at(lexemes, closing + 1).upper() == "WITH":
@@ -140,13 +140,13 @@ def _column(lexemes: list[Lexeme], index: int, form: _Form, closing: int) -> str
 
 
 def _has_value(lexemes: list[Lexeme], alias: str) -> bool:
-    """Whether `alias.value` is asked for, which DuckDB would take for a field of each element."""
+    """Return whether the statement uses `alias.value`, which DuckDB would read as a field of each element."""
     names = [folded_at([lexeme], 0) or lexeme.text for lexeme in lexemes]
     return any(names[index : index + 3] == [alias, ".", "value"] for index in range(len(names)))
 
 
 def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], str]) -> tuple[str, _Form]:
-    """The format for DuckDB in the place of the template, and the form of the call. Raises errors.NotSupportedError."""
+    """Return DuckDB's format for a template, and the form of the call. Raises errors.NotSupportedError."""
     form = _Form("strftime") if name == "to_char" else _Form("CAST(strptime", f") AS {_READ_AS[name]}")
     first = template[0]
     is_alone = text_at(template, 1) in ("", "::")

@@ -1,8 +1,8 @@
-"""The sequence of a column, where a function draws from it: rights and routes are told by a sequence's name.
+"""This module resolves `pg_get_serial_sequence` inside calls of sequence functions.
 
     setval(pg_get_serial_sequence('orders', 'id'), 7)      setval('"main"."orders_id_seq"', 7)
 
-Leaves to others: the function in every other place (`pg_catalog/functions.py`).
+Privilege checks and routing need the sequence's name. `pg_catalog/functions.py` handles all other uses.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from .tables import table_named
 
 
 def with_sequences(context: Context, sql: str) -> str:
-    """The text with their names; the same object if it has no such call. Raises ProgrammingError."""
+    """Replace such calls by sequence names, or return the same object. Raises ProgrammingError."""
     edits = list(_edits(context, significant(sql)))
     return edited(sql, edits) if edits else sql
 
@@ -43,7 +43,7 @@ def _edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
             continue
         name = _sequence(context, given[0], given[1])
         if name is None:
-            # Its other arguments stay: with an aggregate among them, the query has one row.
+            # Keep the other arguments, because an aggregate among them makes the query return one row.
             yield Edit(lexemes[_qualified(lexemes, call)].start, lexemes[closing].end, "CAST(row(NULL")
             yield Edit(lexemes[end].end, lexemes[end].end, "[1] AS BIGINT)", closes=True)
         else:
@@ -51,12 +51,12 @@ def _edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def _qualified(lexemes: list[Lexeme], index: int) -> int:
-    """The index at which the name of a function begins."""
+    """Return the index at which a function's possibly qualified name begins."""
     return index - 2 if text_at(lexemes, index - 1) == "." else index
 
 
 def _sequence(context: Context, relation: str, column: str) -> str | None:
-    """The name of a column's sequence, as it is written; None if it has none. Raises ProgrammingError."""
+    """Return the quoted name of a column's sequence, or None if it has none. Raises ProgrammingError."""
     found = name_at(significant(relation), 0)
     table = None if found is None else table_named(context, found[0])
     if table is None:

@@ -33,13 +33,13 @@ _UNLISTED = re.compile(
     r"(?=(?P<values>values\s*+\()|[(\s]*+(?:select|with|table|values\s*+\()\b)",
     re.IGNORECASE,
 )
-"""The start of an INSERT without a column list. That of a MERGE has no name."""
+"""This matches the start of an INSERT without a column list. Inside a MERGE it has no table name."""
 
 
 def with_column_lists(context: Context, sql: str, translate: Callable[[str], str]) -> str:
-    """Returns the statement with these lists, or the same object if it needs none.
+    """Return the statement with column lists added, or the same object if it needs none.
 
-    translate: translates a query whose columns must be counted.
+    `translate` translates a query whose columns must be counted.
     """
     edits = list(_edits(context, sql, translate))
     return edited(sql, edits) if edits else sql

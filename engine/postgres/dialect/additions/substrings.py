@@ -1,9 +1,9 @@
-"""PostgreSQL's substring by a pattern, in any text.
+"""This module translates PostgreSQL's `substring` with a regular expression.
 
     substring(a FROM 'x=([0-9]*)')        regexp_extract_all(a, 'x=([0-9]*)', 1)[1]
 
-It gives what the first parentheses hold, or all that matches where there are none, or NULL. Only a pattern that stands
-in the text is known to be one: DuckDB takes anything else for a position, as PostgreSQL does with numbers.
+The result is the first capture group, the whole match if there is no group, or NULL. Only a string literal is
+recognized as a pattern. DuckDB treats anything else as a position, as PostgreSQL does with numbers.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(?P<group>\((?!\?))", re.DOTALL)
 
 
 def patterns(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What is to be changed."""
+    """Yield the edits for calls of `substring` with a pattern."""
     for index, lexeme in enumerate(lexemes):
         if folded_at(lexemes, index) != "substring" or text_at(lexemes, index + 1) != "(":
             continue
@@ -37,7 +37,7 @@ def patterns(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def _separator(lexemes: list[Lexeme], opening: int, closing: int) -> int | None:
-    """The index of the FROM, or of the only comma, between the arguments."""
+    """Return the index of the FROM, or of the only comma, between the arguments."""
     for index in outermost(lexemes, opening + 1, closing):
         if lexemes[index].upper == "FROM" and text_at(lexemes, index - 1).upper() != "DISTINCT":
             return index
@@ -46,5 +46,5 @@ def _separator(lexemes: list[Lexeme], opening: int, closing: int) -> int | None:
 
 
 def _group(pattern: str) -> int:
-    """The number of the group that is wanted: 1 if the pattern has any, 0 for all that matches."""
+    """Return 1 if the pattern has a capture group, and otherwise 0 for the whole match."""
     return int(any(found["group"] for found in _GROUP.finditer(pattern)))

@@ -1,4 +1,4 @@
-"""The tables and sequences of the catalog that names in a client's text mean, before that is translated."""
+"""This module resolves the names of tables and sequences in a statement before it is translated."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from ...pg_catalog.contents import HOME
 
 
 def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
-    """The one that a name means in a session; None if there is none, or that is not certain."""
+    """Resolve a sequence name in a session. Return None if it is missing or uncertain."""
     found = (context.gateway.catalog.sequence(schema, name[-1]) for schema in _schemas(context, name))
     return next(filter(None, found), None)
 
 
 def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
-    """The one that a name means in a session; None if it means something else, or that is not certain."""
+    """Resolve a table name in a session. Return None if it is not certain to be a table of the catalog."""
     catalog, last = context.gateway.catalog, name[-1].lower()
     for schema in _schemas(context, name):
         table = catalog.listed_table(schema, last)
@@ -26,7 +26,7 @@ def table_named(context: Context, name: tuple[str, ...]) -> Table | None:
 
 
 def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:
-    """Those of the catalog in which a name is looked for, in order."""
+    """Return the schemas in which to look for a name, in order."""
     gateway = context.gateway
     *qualifiers, last = (part.lower() for part in name)
     if len(qualifiers) == 2 and qualifiers[0] in (gateway.name.lower(), HOME_DATABASE):

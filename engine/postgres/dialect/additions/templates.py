@@ -1,6 +1,6 @@
-"""PostgreSQL's templates of dates and times, such as 'YYYY-MM-DD HH24:MI', as formats of DuckDB's `strftime`.
+"""This module converts PostgreSQL's date templates, such as 'YYYY-MM-DD HH24:MI', to `strftime` formats.
 
-Promises: the format gives what PostgreSQL would; a template with anything that `strftime` lacks has none.
+A format gives the same result as PostgreSQL. A template that `strftime` cannot express has no format.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _FORMATS = {
     "FMHH12": "%-I",
 }
 _READ = _FORMATS | {"MONTH": "%B", "DAY": "%A"}
-"""`to_char` writes blanks behind these two."""
+"""MONTH and DAY can only be parsed, because `to_char` pads them with blanks."""
 _LACKING = ("SSSS", "IDDD", *_READ)
 _PIECES = re.compile(
     r'"(?P<quoted>[^"\\]*)"'
@@ -58,12 +58,12 @@ AT_RUN_TIME = (
     " 'HH24', '%H'), 'SS', '%S'), 'MI', '%M')"
     " ELSE '%(a parameter cannot be the template ' || {0} || ')' END"
 )
-"""The format for a template that is a parameter. DuckDB needs a constant, and refuses a format that it lacks."""
+"""This SQL converts a template that is a parameter. DuckDB needs a constant, and rejects an invalid format."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Piece:
-    """A part of a template. written: an example of what `strftime` gives for it. wanted: what the template asks for."""
+    """A piece is part of a template. `written` is sample `strftime` output, and `wanted` has the required case."""
 
     format: str
     written: str
@@ -71,7 +71,7 @@ class _Piece:
 
 
 def to_write(template: str) -> tuple[str, str] | None:
-    """(format, function) for `to_char`. The function, if there is one, makes its case of what `strftime` gives."""
+    """Return the format for `to_char` and the function, if any, that fixes its case. None means unsupported."""
     pieces = _pieces(template, _FORMATS)
     if pieces is None:
         return None
@@ -82,9 +82,9 @@ def to_write(template: str) -> tuple[str, str] | None:
 
 
 def to_read(template: str) -> tuple[str, str] | None:
-    """The same for `to_date` and `to_timestamp`, with no function.
+    """Return the format for `to_date` or `to_timestamp`, and no function. None means unsupported.
 
-    Without a year, or with one of two digits, PostgreSQL reads another one than DuckDB.
+    PostgreSQL and DuckDB interpret a missing or two-digit year differently.
     """
     pieces = _pieces(template, _READ) or []
     formats = [piece.format.replace("%-", "%") for piece in pieces]

@@ -1,7 +1,7 @@
-"""The temporary tables of a session in `information_schema.tables` and `.columns`, where dbt looks for their columns.
+"""This module adds a session's temporary tables to `information_schema.tables` and `.columns`, for dbt.
 
-The relations of the catalog are the same for all sessions. So the statement itself asks DuckDB for these rows.
-Leaves to others: translating a text anew when the session has got its first temporary table.
+The emulated relations are shared by all sessions, so the rewritten statement reads these rows from DuckDB itself. The
+caller must translate a statement again after the session creates its first temporary table.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ _TYPES = (
     *("BOOLEAN", "FLOAT", "DOUBLE", "DECIMAL(9,2)", "BLOB", "UUID", "JSON", "DATE", "INTERVAL"),
     *("TIME", "TIME WITH TIME ZONE", "TIMESTAMP", "TIMESTAMP WITH TIME ZONE"),
 )
-"""Others are told as text."""
+"""All other types are reported as text."""
 _OF_TABLE = f"{DATABASE} AS table_catalog, 'pg_temp' AS table_schema, table_name"
 _TEMPORARY = "database_name = 'temp' AND NOT internal"
 
 
 def with_temporaries(text: str) -> str:
-    """A translated text in which these two relations have them, too."""
+    """Extend these two relations in a translated statement with the temporary tables."""
     lexemes = significant(text)
     edits: list[Edit] = []
     for index in range(len(lexemes)):
@@ -44,7 +44,7 @@ def with_temporaries(text: str) -> str:
 
 @cache
 def _queries() -> dict[str, str]:
-    """For the rows of each relation."""
+    """Return the query for the extra rows of each relation."""
     known = {one.oid: one for one in builtin_types()}
     told = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
     types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in told.items())

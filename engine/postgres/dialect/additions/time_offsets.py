@@ -1,8 +1,8 @@
-"""Times with a blank before their offset, as PostgreSQL takes them and DuckDB does not.
+"""This module removes the blank before a timestamp's offset, which PostgreSQL accepts and DuckDB does not.
 
     '2026-01-02 03:04:05.678 +00:00'      '2026-01-02 03:04:05.678+00:00'
 
-Leaves to others: which texts stand for times (`untyped.py`), parameters (`duckraft.proxy.postgres.values`).
+`untyped.py` decides which uncast strings are timestamps, and `duckraft.proxy.postgres.values` handles parameters.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ _KINDS = frozenset({"timestamptz", "timestamp"})
 
 
 def literal(lexeme: Lexeme) -> Edit | None:
-    """The text for DuckDB in the place of one that stands for a time; None if it needs no other."""
+    """Return the edit for a timestamp string, or None if it needs none."""
     found = ZONED.fullmatch(lexeme.text)
     return None if found is None else Edit(lexeme.start, lexeme.end, found[1] + found[2])
 
 
 def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What is to be changed where a text says that it is a time."""
+    """Yield the edits for strings that are explicitly typed as timestamps."""
     for index, lexeme in enumerate(lexemes):
         edit = literal(lexeme)
         kind = index + 2 if text_at(lexemes, index + 1) == "::" else index - 1

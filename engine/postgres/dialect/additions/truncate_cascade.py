@@ -1,4 +1,4 @@
-"""TRUNCATE … CASCADE, as a TRUNCATE that names all the tables which it empties: rights are then asked for each."""
+"""This module expands TRUNCATE … CASCADE to name every affected table, so that privileges are checked on each."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .tables import table_named
 
 
 def with_referring_tables(context: Context, sql: str) -> str:
-    """The text without CASCADE and ONLY, which says nothing where no table inherits. Raises errors.Error."""
+    """Expand CASCADE, and remove ONLY, which has no effect without inheritance. Raises errors.Error."""
     words = Words(sql, "TRUNCATE [TABLE] name [, …] [RESTART IDENTITY] [CASCADE]")
     if not words.take("TRUNCATE"):
         return sql
@@ -35,10 +35,10 @@ def with_referring_tables(context: Context, sql: str) -> str:
 
 
 def _referring(context: Context, tables: list[Table]) -> list[Table]:
-    """The other tables that refer to these, or to one that does."""
+    """Return the other tables that reference these by foreign keys, directly or indirectly."""
     catalog, found, seen = context.gateway.catalog, list(tables), {table.key for table in tables}
     with context.gateway.asking(about_rows=False) as connection:
-        for table in found:  # It grows meanwhile.
+        for table in found:  # The list grows during the loop.
             of_duckdb = children_of(connection, table) if table.placements else []
             children = [catalog.table(table.schema, name) for name in of_duckdb]
             for child in (*children, *(child for child, _ in keys_to(catalog, table))):

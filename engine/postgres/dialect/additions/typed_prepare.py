@@ -1,7 +1,7 @@
-"""PREPARE with the types of its parameters, which DuckDB's has not.
+"""This module translates the parameter types of PREPARE, which DuckDB lacks, into casts.
 
-PREPARE add (int, bytea) AS INSERT INTO t VALUES ($1, $2)
-PREPARE add AS INSERT INTO t VALUES (CAST($1 AS int), CAST($2 AS bytea))
+    PREPARE add (int, bytea) AS INSERT INTO t VALUES ($1, $2)
+    PREPARE add AS INSERT INTO t VALUES (CAST($1 AS int), CAST($2 AS bytea))
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from ....parser.lexer import Kind, matching_parenthesis, significant
 
 
 def with_casts(sql: str) -> str:
-    """The statement without a list of types; the same object if it has none."""
+    """Replace the list of types by casts. Return the same object if there is no list."""
     lexemes = significant(sql)
     closing = matching_parenthesis(lexemes, 2) if text_at(lexemes, 2) == "(" else None
     if closing is None or text_at(lexemes, closing + 1).upper() != "AS":

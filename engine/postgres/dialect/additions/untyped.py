@@ -1,12 +1,12 @@
-r"""Texts without a cast, which PostgreSQL reads as what the place where they stand asks for.
+r"""This module translates untyped string literals, whose type PostgreSQL infers from their context.
 
-    INSERT INTO photos VALUES (1, '\x4142')      bytes, where that column has bytes
-    UPDATE posts SET tags = '{a,b}'              a list, where that column has lists
-    … WHERE at < '2026-01-02 03:04:05 +00:00'    a time, where that column has times
+    INSERT INTO photos VALUES (1, '\x4142')      bytes, for a bytea column
+    UPDATE posts SET tags = '{a,b}'              a list, for an array column
+    … WHERE at < '2026-01-02 03:04:05 +00:00'    a timestamp, for a timestamp column
 
-DuckDB reads such a text by its own rules: as other bytes, or as no list or time at all. What a place asks for
-is told by its binder, to which the texts are shown as parameters, or by the column into which an INSERT puts them. It
-is asked only where a text looks like one of these, so other statements pay for a look at their letters.
+DuckDB would read different bytes, or reject the list or timestamp. The expected type comes from the INSERT's target
+column, or from DuckDB's binder with the literals replaced by parameters. That happens only for literals that look like
+these, so other statements pay only for a text search.
 """
 
 from __future__ import annotations
@@ -34,13 +34,13 @@ from .arrays import arrays, as_list, items_of
 _BEGINS = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE", "MERGE", "EXECUTE"})
 
 _wide: WeakKeyDictionary[Gateway, tuple[int, frozenset[str]]] = WeakKeyDictionary()
-"""For each gateway the version of its catalog that was looked at last, and the names of what may have such columns."""
+"""This caches the result of `_names` for each gateway, with the catalog version that it is valid for."""
 
 
 def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> str:
-    """The text in which such texts are as DuckDB writes what they mean; the same object if there are none.
+    """Convert untyped literals to DuckDB's syntax for their types, or return the same object if there are none.
 
-    rewritten: makes of a client's text what DuckDB understands. Raises errors.DataError for one that means nothing.
+    `rewritten` translates a client's statement for DuckDB. Raises errors.DataError for an invalid literal.
     """
     if not _may_matter(context, sql) and time_offsets.ZONED.search(sql) is None:
         return sql
@@ -66,7 +66,7 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
             kinds |= _of_places(context, sql, lexemes[first].start, others, rewritten)
     edits = [_meant(kinds.get(index), lexeme) for index, lexeme in found.items()]
     joined = [
-        Edit(lexeme.end, lexeme.end, "::BLOB", closes=True)  # Without it, DuckDB makes a text of both sides.
+        Edit(lexeme.end, lexeme.end, "::BLOB", closes=True)  # Otherwise DuckDB casts both sides to text.
         for index, lexeme in found.items()
         if kinds.get(index) == "BLOB" and "||" in (text_at(lexemes, index - 1), text_at(lexemes, index + 1))
     ]
@@ -74,7 +74,7 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
 
 
 def types_of_texts(context: Context, sql: str) -> dict[int, str]:
-    """The types of the parameters that are bytes or lists to the places where they stand, whatever a client says."""
+    """Return the inferred types of parameters used as bytes, lists or JSON, whatever the client declared."""
     if not _may_matter(context, sql):
         return {}
     return {
@@ -85,7 +85,7 @@ def types_of_texts(context: Context, sql: str) -> dict[int, str]:
 
 
 def _may_matter(context: Context, sql: str) -> bool:
-    """Whether a text names anything in which there may be such columns."""
+    """Return whether a statement names anything that may have binary or nested columns."""
     folded = sql.lower()
     if context.temporaries or (context.prepared and "execute" in folded):
         return True
@@ -93,7 +93,7 @@ def _may_matter(context: Context, sql: str) -> bool:
 
 
 def _names(gateway: Gateway) -> frozenset[str]:
-    """The names of tables with columns of bytes or lists, and of all views, folded."""
+    """Return the folded names of all views, and of tables with binary or nested columns."""
     catalog = gateway.catalog
     version, names = _wide.get(gateway, (-1, frozenset()))
     if version != catalog.version:
@@ -114,12 +114,12 @@ def _is_wide(kind: str) -> bool:
 
 
 def _is_document(kind: str) -> bool:
-    """Whether clients know a type as JSON, which DuckDB reads only from what it knows to be that."""
+    """Return whether clients see a type as JSON. DuckDB converts to it only from values that are typed as JSON."""
     return kind.startswith(("STRUCT(", "MAP("))
 
 
 def _is_open(lexemes: list[Lexeme], index: int) -> bool:
-    """Whether a text looks like bytes or an array, and nothing beside it says what it is."""
+    """Return whether an untyped string looks like bytes, an array, JSON or a timestamp with an offset."""
     lexeme = lexemes[index]
     if lexeme.kind is not Kind.STRING or text_at(lexemes, index + 1) == "::":
         return False
@@ -153,7 +153,7 @@ def _is_json(text: str | None) -> bool:
 def _of_places(
     context: Context, sql: str, start: int, found: dict[int, Lexeme], rewritten: Callable[[str], str]
 ) -> dict[int, str]:
-    """The types that the places of these texts ask for, by their indices."""
+    """Return the types that the binder expects for these literals, by lexeme index."""
     number = parameter_count(sql)
     edits, numbers = [], {}
     for index, lexeme in found.items():
@@ -163,12 +163,12 @@ def _of_places(
     try:
         asked = types_of_places(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
     except (NotSupportedError, ProgrammingError):
-        return {}  # Running it tells what is wrong, with the texts in their places.
+        return {}  # Running the original statement reports the error.
     return {numbers[number]: kind for number, kind in asked.items() if number in numbers}
 
 
 def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) -> dict[int, str]:
-    """The types of the columns into which the items of an INSERT go that are one lexeme, by their indices."""
+    """Return the target column types of an INSERT's single-lexeme values, by lexeme index."""
     insert = parse_insert(sql[lexemes[first].start :]) if lexemes[first].upper == "INSERT" else None
     if insert is None:
         return {}
@@ -192,7 +192,7 @@ def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) ->
 
 
 def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """What stands for the text in ALTER TABLE … ALTER … SET DEFAULT."""
+    """Yield the edit for the literal in ALTER TABLE … ALTER … SET DEFAULT."""
     words = [lexeme.upper for lexeme in lexemes]
     at = next((at for at in range(len(words) - 2) if words[at : at + 2] == ["SET", "DEFAULT"]), None)
     start = next((at for at in range(2, len(words)) if words[at] not in ("IF", "EXISTS", "ONLY")), None)
@@ -214,7 +214,7 @@ def _table(context: Context, name: tuple[str, ...]) -> Table | None:
 
 
 def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tuple[int, str]]:
-    """For each item that is one lexeme, of the rows of a VALUES list, its index and the type of its column."""
+    """Yield the index and column type of each single-lexeme value in a VALUES list."""
     for at in outermost(lexemes, start):
         if lexemes[at].text == "(":
             for column, (first, end) in enumerate(arguments(lexemes, at)):
@@ -225,7 +225,7 @@ def _of_rows(lexemes: list[Lexeme], start: int, kinds: list[str]) -> Iterator[tu
 
 
 def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[int, str]:
-    """The types that a prepared statement takes, by the indices of the arguments of its EXECUTE."""
+    """Return a prepared statement's parameter types, by the lexeme index of each EXECUTE argument."""
     prepared = context.prepared.get(folded_at(lexemes, first + 1))
     closing = matching_parenthesis(lexemes, first + 2) if text_at(lexemes, first + 2) == "(" else None
     if prepared is None or closing is None:
@@ -236,7 +236,7 @@ def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[i
 
 
 def _meant(kind: str | None, lexeme: Lexeme) -> Edit | None:
-    """What stands for a text in DuckDB's SQL where a type is asked for."""
+    """Return the edit that converts a literal for the type `kind`, or None if it needs none."""
     if kind in ("BLOB", "BLOB[]"):
         return bytea.literal(lexeme)
     if kind is not None and kind.startswith("TIMESTAMP"):

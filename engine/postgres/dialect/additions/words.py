@@ -1,7 +1,6 @@
-"""Names that PostgreSQL's grammar allows and DuckDB's does not, such as `at` in `pg_attribute at`.
+"""This module quotes names that DuckDB reserves and PostgreSQL does not, such as `at` in `pg_attribute at`.
 
-DuckDB has a meaning of its own for these words. What follows tells a name from it: no name is followed by what its
-construct wants, and no construct by what ends a name.
+The next token distinguishes a name from the keyword, because different tokens can follow each.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ WORDS = frozenset(
         "UNPIVOT",
     }
 )
-"""No names to DuckDB, unless they are quoted."""
+"""DuckDB accepts these words as names only in quotes."""
 
 _BEFORE_JOIN = frozenset({"ANTI", "ASOF", "POSITIONAL", "SEMI"})
 _BEFORE_BY = frozenset({"GROUP", "INCREMENT", "ORDER", "OWNED", "PARTITION", "SHARD", "SORTED"})
@@ -52,7 +51,7 @@ _BEHIND_NAMES = _SYMBOLS | _CLAUSES | _SETS | _OPERATORS | _JOINS | _BEFORE_JOIN
 
 
 def names_among_words(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """The quotes that these names need."""
+    """Yield the edits that quote reserved words used as names."""
     words = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
     qualifiers = {lexemes[index].upper for index in words if text_at(lexemes, index + 1) == "."}
     for index in words:
@@ -68,10 +67,10 @@ def names_among_words(lexemes: list[Lexeme]) -> Iterator[Edit]:
             text_at(lexemes, index + 2) == "("
             or (lexeme.upper in _BEFORE_JOIN and lexeme.upper not in qualifiers)
         ):
-            continue  # A function such as left(), or a join of DuckDB's.
+            continue  # A function such as left() follows, or this is one of DuckDB's join types.
         yield Edit(lexeme.start, lexeme.end, as_name(lexeme))
 
 
 def as_name(lexeme: Lexeme) -> str:
-    """How a name is to be written for DuckDB."""
+    """Return a name, quoted if DuckDB reserves it."""
     return quote_identifier(lexeme.text.lower()) if lexeme.upper in WORDS else lexeme.text

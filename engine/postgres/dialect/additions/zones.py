@@ -1,7 +1,7 @@
-"""Abbreviations of time zones, such as CET, which `to_char` writes and DuckDB's `strftime` lacks.
+"""This module emulates time zone abbreviations such as CET, which `to_char` has and `strftime` lacks.
 
-`strftime` writes the zone's name and its offset between two marks, and the functions around it put the abbreviation in
-their place. That of another zone than the one they were made for, as a view may meet it, keeps its name.
+`strftime` writes the zone's name and offset between two markers, and enclosing calls replace them by the abbreviation.
+If the expression is evaluated in another zone, as can happen in a view, that zone's full name is shown.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from ....types import quote_string
 
 _MARK = "\x1f"
 ZONE = f"{_MARK}%Z%z{_MARK}"
-"""The format of a time's zone."""
+"""This `strftime` format writes the marked zone name and offset."""
 
 _YEARS = range(1970, 2038)
 
 
 def abbreviating(zone: str) -> tuple[str, str]:
-    """What stands before and behind a call of `strftime` whose format has `ZONE`. zone: the session's."""
+    """Return the prefix and suffix for a `strftime` call whose format has `ZONE`, in the session's `zone`."""
     known = _abbreviations(zone)
     put_in = "".join(
         f", {quote_string(f'{_MARK}{zone}{offset}{_MARK}')}, {quote_string(name)})" for offset, name in known
@@ -31,7 +31,7 @@ def abbreviating(zone: str) -> tuple[str, str]:
 
 @cache
 def _abbreviations(zone: str) -> tuple[tuple[str, str], ...]:
-    """(offset as `strftime` writes it, abbreviation) of a zone; none if this machine does not know it."""
+    """Return a zone's pairs of `strftime` offset and abbreviation, or none if the system does not know it."""
     try:
         place = ZoneInfo(zone)
     except (ZoneInfoNotFoundError, ValueError):

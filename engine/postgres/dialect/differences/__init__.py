@@ -62,7 +62,7 @@ _CONCERNED = re.compile(
     rf"/|::|~~|[.][*]|\b(?:all|any|desc|i?like|include|returning|similar|cast|{'|'.join(_NAMES).lower()})\b|\bselect\b[^']*\(",
     re.IGNORECASE,
 )
-"""A text in which this finds nothing means the same in both."""
+"""A statement that does not match this pattern means the same in both dialects."""
 _OTHERS = frozenset(
     {
         StatementKind.SETTING,
@@ -74,28 +74,28 @@ _OTHERS = frozenset(
         StatementKind.SHOW_CATALOG,
     }
 )
-"""Statements without expressions."""
+"""These kinds of statements contain no expressions."""
 
 
 def may_differ(sql: str) -> bool:
-    """Whether it is worth a closer look. It takes a microsecond or two."""
+    """Return whether a statement may need translation. The check takes a microsecond or two."""
     return _CONCERNED.search(sql) is not None
 
 
 def edits(sql: str) -> Iterator[Edit]:
-    """What changes. Raises errors.Error for what is an error in PostgreSQL and not in DuckDB."""
+    """Yield the edits for a statement. Raises errors.Error for SQL that only PostgreSQL would reject."""
     kind = classify(sql).kind
     if kind in _OTHERS:
         return
     statement = Statement(sql, kind, _RULES)
-    if kind is not StatementKind.ADMIN:  # First: a name stands behind whatever else closes there.
+    if kind is not StatementKind.ADMIN:  # Yield aliases first, so that they follow other closing edits.
         yield from names(statement)
         yield from quoted(statement)
     yield from statement.edits()
 
 
 def table_edits(sql: str) -> Iterator[Edit]:
-    """Those changes of a CREATE TABLE or ALTER TABLE without which DuckDB refuses it, so that either dialect has them.
+    """Yield the edits without which DuckDB rejects a CREATE or ALTER TABLE. They apply in either dialect.
 
     pg_dump writes `CHECK (state IN (…))` as `= ANY (ARRAY[…])`, and a column such as `at` without quotes.
     """

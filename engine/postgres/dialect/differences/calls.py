@@ -1,4 +1,4 @@
-"""Functions that have the same name in both dialects and give something else, and common ones that DuckDB lacks."""
+"""This module translates functions whose results differ in DuckDB, and common ones that DuckDB lacks."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ _NUMERIC_PARTS = {
     "millisecond": ("microseconds", 1_000, 3),
     "milliseconds": ("microseconds", 1_000, 3),
 }
-"""Parts of a time that have a fraction: (DuckDB's part, how many of it are one, digits behind the point)."""
+"""This maps each fractional time field to DuckDB's field, the divisor and the number of decimals."""
 
 Replacement = Callable[[Statement, int, list[tuple[int, int]]], str | None]
-"""Takes a statement, the index of a function's name and the spans of its arguments; None to leave the call alone."""
+"""A replacement gets a statement, a function name's index and its argument spans. None leaves the call alone."""
 
 
 def _whole(replacement: Replacement) -> Rule:
-    """The rule that puts another expression in the place of a call."""
+    """Return a rule that replaces a whole call by another expression."""
 
     def rule(statement: Statement, index: int) -> Iterable[Edit]:
         lexemes = statement.lexemes
@@ -43,7 +43,7 @@ def _whole(replacement: Replacement) -> Rule:
 
 
 def _named(name: str) -> Rule:
-    """The rule for a function that only has another name."""
+    """Return a rule that only renames a function."""
 
     def rule(statement: Statement, index: int) -> Iterator[Edit]:
         lexeme = statement.lexemes[index]
@@ -54,7 +54,7 @@ def _named(name: str) -> Rule:
 
 
 def _from_template(template: str, count: int) -> Rule:
-    """The rule for a function of `count` arguments, which stand in the template as `{0}`, `{1}`."""
+    """Return a rule that puts a call's `count` arguments into a template, as `{0}`, `{1}` and so on."""
 
     def replacement(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
         if len(spans) != count:
@@ -64,11 +64,11 @@ def _from_template(template: str, count: int) -> Rule:
     return _whole(replacement)
 
 
-# Parts of texts.
+# String functions.
 
 
 def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """`substring` in all its forms: characters by their numbers from 1 on, or what a pattern finds."""
+    """Translate every form of `substring`, by position or by pattern."""
     lexemes = statement.lexemes
     parts: dict[str, tuple[int, int]] = {}
     if len(spans) == 1:
@@ -86,7 +86,7 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
 
 
 def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
-    """The spans behind FROM, FOR, SIMILAR and ESCAPE; what stands before them under an empty word."""
+    """Return the spans after FROM, FOR, SIMILAR and ESCAPE by keyword. The first span has an empty key."""
     found: dict[str, tuple[int, int]] = {}
     word, begin = "", first
     for index in outermost(statement.lexemes, first, last):
@@ -115,7 +115,7 @@ def _found(statement: Statement, text: str, pattern: tuple[int, int], escape: tu
 def _counted(
     statement: Statement, text: str, start: tuple[int, int], count: tuple[int, int] | None
 ) -> str | None:
-    """PostgreSQL counts from 1 and goes on to the left of that; DuckDB counts negative numbers from the end."""
+    """Translate a positional substring. DuckDB counts a negative start from the end, and PostgreSQL does not."""
     begin, length = _number(statement, *start), None if count is None else _number(statement, *count)
     if length is not None and length < 0:
         place = statement.lexemes[count[0] if count is not None else 0].start + 1
@@ -137,13 +137,13 @@ def _counted(
 
 
 def _number(statement: Statement, first: int, last: int) -> int | None:
-    """The whole number that stands there, if nothing else does."""
+    """Return the value of a span that is just an integer literal, or else None."""
     text = "".join(lexeme.text for lexeme in statement.lexemes[first:last])
     return int(text) if re.fullmatch(r"-?\d{1,9}", text) else None
 
 
 def _format(statement: Statement, index: int, spans: list[tuple[int, int]]) -> str | None:
-    """`format('%s is %I', …)`. DuckDB's has another language, so a text from elsewhere is refused."""
+    """Translate `format('%s is %I', …)`. DuckDB's syntax differs, so the format must be a literal."""
     lexemes = statement.lexemes
     pattern = text_of(lexemes[spans[0][0]]) if spans and spans[0][1] - spans[0][0] == 1 else None
     if pattern is None:
@@ -200,7 +200,7 @@ def _identifier(text: str) -> str:
 
 
 def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]) -> str | None:
-    """The groups of the first match as an array, or all of it where there are none."""
+    """Translate `regexp_match` to an array of the first match's groups, or of the whole match without groups."""
     if len(spans) != 2:
         return None
     pattern = text_of(statement.lexemes[spans[1][0]]) if spans[1][1] - spans[1][0] == 1 else None
@@ -220,7 +220,7 @@ def _regexp_match(statement: Statement, index: int, spans: list[tuple[int, int]]
 
 
 def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """`extract(part FROM time)` is a NUMERIC, with its fraction."""
+    """Translate `extract(part FROM time)`, which returns a NUMERIC that includes the fraction."""
     parts = _by_words(statement, *spans[0]) if len(spans) == 1 else {}
     if "FROM" not in parts:
         return None
@@ -235,7 +235,7 @@ def _extract(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str 
 
 
 def _date_part(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """`date_part('part', time)` is a DOUBLE PRECISION, with its fraction."""
+    """Translate `date_part('part', time)`, which returns a DOUBLE PRECISION that includes the fraction."""
     if len(spans) != 2:
         return None
     field, value = (statement.written(*span) for span in spans)
@@ -247,9 +247,9 @@ def _date_part(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
 
 
 def _round(statement: Statement, _: int, spans: list[tuple[int, int]]) -> str | None:
-    """A column of floating point, or what is cast to one, rounds a half to the even number; numerics do not.
+    """Make `round` break ties to even for floating-point columns and casts, but not for numerics.
 
-    Other expressions stay: an average is a NUMERIC in PostgreSQL, and floating point here.
+    Other expressions are unchanged, because an average, for example, is floating-point here but NUMERIC in PostgreSQL.
     """
     if len(spans) != 1:
         return None
@@ -296,4 +296,4 @@ CALLS: dict[str, Rule] = {
     "SUBSTRING": _whole(_substring),
     "TO_HEX": _from_template("lower(to_hex({0}))", 1),
 }
-"""By the name of the function."""
+"""This maps function names to their rules."""

@@ -1,7 +1,7 @@
-"""Casts that DuckDB takes and PostgreSQL refuses, or that give another text.
+"""This module translates casts that DuckDB accepts and PostgreSQL rejects, or whose results differ.
 
-A text is no integer if it has a point; `varchar(2)` cuts.
-What type a column has is not known here: DuckDB folds `typeof(column) = …` away when it plans the statement.
+For example, a string with a decimal point is not an integer, and `varchar(2)` truncates. Column types are unknown here,
+so the output tests `typeof(column) = …`, which DuckDB folds away during planning.
 """
 
 from __future__ import annotations
@@ -62,13 +62,13 @@ _GIVE_TEXT = frozenset(
         "upper",
     }
 )
-"""Functions whose values are texts, whatever they are given."""
+"""These functions always return text."""
 _NO_DIGITS = ".eE_xXbBoO"
-"""What DuckDB reads in an integer, and PostgreSQL does not."""
+"""DuckDB accepts these characters in an integer, and PostgreSQL does not."""
 
 
 def cast(statement: Statement, index: int) -> Iterator[Edit]:
-    """A cast with `::` or with the AS of a CAST at `index`."""
+    """Yield the edits for the cast whose `::` or AS is at `index`."""
     lexemes = statement.lexemes
     is_operator = lexemes[index].text == "::"
     if index + 1 >= len(lexemes) or not (is_operator or is_cast(lexemes, index)):
@@ -117,7 +117,7 @@ def _check_integer(operand: Lexeme, literal: str, kind: str) -> None:
 def _to_integer(
     statement: Statement, first: int, index: int, end: int, *, is_operator: bool
 ) -> Iterator[Edit]:
-    """A text with a point in it becomes none: it gets a sign at which DuckDB refuses it."""
+    """Make a cast from text to integer strict, by replacing `_NO_DIGITS` with a character that DuckDB rejects."""
     lexemes = statement.lexemes
     kind = statement.sql[lexemes[index + 1].start : lexemes[end - 1].end]
     start, stop = lexemes[first].start, lexemes[index - 1].end
@@ -132,7 +132,7 @@ def _to_integer(
 
 
 def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_operator: bool) -> Iterator[Edit]:
-    """The whole cast, with parentheses around it or those of CAST, is another expression."""
+    """Replace the whole cast by the expression `made`, in parentheses."""
     if is_operator:
         yield Edit(lexemes[first].start, lexemes[end - 1].end, f"({made})")
     else:
@@ -140,7 +140,7 @@ def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_opera
 
 
 def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operator: bool) -> Iterator[Edit]:
-    """`varchar(n)` takes the first n characters."""
+    """Truncate the result of a cast to `varchar(n)` to n characters."""
     begin, behind = (first, end - 1) if is_operator else (first - 2, end)
     yield Edit(lexemes[begin].start, lexemes[begin].start, "system.main.left(")
     yield Edit(lexemes[behind].end, lexemes[behind].end, f", {length})", closes=True)
@@ -151,7 +151,7 @@ def _behind_opening(lexemes: list[Lexeme], index: int) -> int:
 
 
 def _gives_text(lexemes: list[Lexeme], first: int, last: int) -> bool:
-    """Whether an expression is a text for sure: a call of a function that gives one, a cast, a value of a JSON."""
+    """Return whether an expression is certain to be text: a string function, a cast to text, or `->>`."""
     if lexemes[first].text.lower() in _GIVE_TEXT and text_at(lexemes, first + 1) == "(":
         return closing(lexemes, first + 1) == last - 1
     if text_at(lexemes, first) == "(" and closing(lexemes, first) == last - 1:

@@ -1,4 +1,4 @@
-"""What PostgreSQL calls the columns of a query that nobody has named, and names that are words to DuckDB."""
+"""This module names unaliased columns as PostgreSQL does, and quotes names that DuckDB reserves."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ _NO_ALIASES = frozenset({"NULL", "TRUE", "FALSE"}) | _MOMENTS
 
 
 def names(statement: Statement) -> Iterator[Edit]:
-    """Names for calls and casts, anywhere, and for all of a query's own columns.
+    """Add aliases to calls and casts in every select list, and to all unnamed top-level columns.
 
-    DuckDB would call them by what we have made of them.
+    DuckDB would otherwise name them after the translated text.
     """
     lexemes, places = statement.lexemes, set[int]()
     for place, text in named(lexemes):
@@ -37,7 +37,7 @@ def names(statement: Statement) -> Iterator[Edit]:
 
 
 def quoted(statement: Statement) -> Iterator[Edit]:
-    """Quotes for a column such as `at`, which tools write without them."""
+    """Quote column names such as `at`, which tools leave unquoted."""
     lexemes = statement.lexemes
     places = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
     starts = {edit.start for edit in names_among_words(lexemes)} if places else set[int]()
@@ -57,7 +57,7 @@ def star(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def _is_defined(statement: Statement, index: int) -> bool:
-    """Whether a definition of a table has the name of a column at this index."""
+    """Return whether a CREATE or ALTER TABLE has a column name at this index."""
     if statement.kind is StatementKind.ALTER:
         return statement.lexemes[index - 1].upper in ("COLUMN", "ADD", "ALTER", "RENAME", "EXISTS")
     if statement.kind is not StatementKind.CREATE_TABLE:
@@ -68,7 +68,7 @@ def _is_defined(statement: Statement, index: int) -> bool:
 
 
 def _is_named(lexemes: list[Lexeme], first: int, last: int) -> bool:
-    """Whether an item is a column, a star, or ends with an alias."""
+    """Return whether an item is a column, is a star, or ends with an alias."""
     final = lexemes[last - 1]
     if last - first == 1 and final.upper in _MOMENTS:
         return True

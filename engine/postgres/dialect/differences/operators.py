@@ -1,4 +1,4 @@
-"""Operators, subscripts and clauses whose signs are the same in both dialects."""
+"""This module translates operators and clauses that look the same in both dialects but behave differently."""
 
 from __future__ import annotations
 
@@ -14,13 +14,13 @@ from .statement import Statement
 
 
 def divide(statement: Statement, index: int) -> Iterator[Edit]:
-    """Integers give an integer, and zero is an error."""
+    """Translate `/`, so that integers give an integer and division by zero is an error."""
     place = statement.lexemes[index].start
     yield Edit(place, place + 1, "//")
 
 
 def descending(statement: Statement, index: int) -> Iterator[Edit]:
-    """NULLs come first where nothing is said."""
+    """Make NULLS FIRST the default for DESC."""
     lexemes = statement.lexemes
     is_name = lexemes[index - 1].upper == "AS" or text_at(lexemes, index - 1) == "."
     if (
@@ -32,7 +32,7 @@ def descending(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def limit(statement: Statement, index: int) -> Iterator[Edit]:
-    """`LIMIT 1::int`: a number is one without its cast, and rows can be locked then."""
+    """Remove the redundant cast from `LIMIT 1::int`, so that the query can lock rows."""
     lexemes = statement.lexemes
     is_number = index + 2 < len(lexemes) and lexemes[index + 1].kind in (Kind.NUMBER, Kind.PARAMETER)
     if is_number and lexemes[index + 2].text == "::":
@@ -41,7 +41,7 @@ def limit(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def series(statement: Statement, index: int) -> Iterator[Edit]:
-    """Outside of a FROM it gives a row for each value, not all in one."""
+    """Make `generate_series` outside FROM return one row per value instead of a list."""
     lexemes = statement.lexemes
     is_unnested = text_at(lexemes, index - 2).lower() == "unnest"
     if text_at(lexemes, index + 1) == "(" and not is_unnested and not is_in_from(lexemes, index):
@@ -51,9 +51,9 @@ def series(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def quantified(statement: Statement, index: int) -> Iterator[Edit]:
-    """`= ANY (…)` and the like, of an array: nothing is known of one that is NULL, where DuckDB says false or true.
+    """Translate ANY and ALL over an array. A NULL array must give NULL, where DuckDB gives false or true.
 
-    `= ANY (ARRAY[a, b])` and `<> ALL (ARRAY[a, b])` are lists, which a CHECK may have, and which tell shards.
+    `= ANY (ARRAY[a, b])` and `<> ALL (ARRAY[a, b])` become IN lists, which are allowed in a CHECK and can prune shards.
     """
     lexemes = statement.lexemes
     if text_at(lexemes, index + 1) != "(" or lexemes[index - 1].kind is not Kind.SYMBOL:

@@ -1,6 +1,6 @@
-"""LIKE, SIMILAR TO and regular expressions: PostgreSQL's backslash escapes, and its own language of patterns.
+"""This module translates the backslash escapes of LIKE, and the patterns of SIMILAR TO.
 
-A pattern of SIMILAR TO is written anew as a regular expression, so it must stand in the statement.
+A SIMILAR TO pattern is rewritten as a regular expression, so it must be a literal.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ from .statement import Statement
 
 _LIKE = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
 _SPECIAL = frozenset(".^$")
-"""What SIMILAR TO takes as it stands, and a regular expression does not."""
+"""These characters are literal in SIMILAR TO, but special in a regular expression."""
 _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(\((?!\?))", re.DOTALL)
 
 
 def like(statement: Statement, index: int) -> Iterator[Edit]:
-    """LIKE and ILIKE, or one of their operators, at `index`."""
+    """Yield the edits for the LIKE, ILIKE or equivalent operator at `index`."""
     lexemes, operator = statement.lexemes, statement.lexemes[index]
     follows = text_at(lexemes, index + 1)
     if text_at(lexemes, index - 1) in ("(", ",", "") or follows.upper() in ("", "ANY", "ALL", "SOME"):
@@ -41,7 +41,7 @@ def like(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def similar(statement: Statement, index: int) -> Iterator[Edit]:
-    """SIMILAR TO at `index`."""
+    """Yield the edit for the SIMILAR TO at `index`."""
     lexemes = statement.lexemes
     if not statement.is_followed_by(index, "TO"):
         return
@@ -66,14 +66,14 @@ def _not_written(lexeme: Lexeme) -> NotSupportedError:
 
 
 def text_of(lexeme: Lexeme) -> str | None:
-    """What a plain text between single quotes says; None for everything else."""
+    """Return the value of a plain single-quoted string, or None for any other lexeme."""
     if lexeme.kind is not Kind.STRING or not lexeme.text.startswith("'"):
         return None
     return lexeme.text[1:-1].replace("''", "'")
 
 
 def as_regex(pattern: str, escape: str = "\\") -> str:
-    """The regular expression that matches what a pattern of SIMILAR TO does."""
+    """Convert a SIMILAR TO pattern to a regular expression."""
     found: list[str] = []
     place, is_in_brackets = 0, False
     while place < len(pattern):
@@ -98,7 +98,7 @@ def as_regex(pattern: str, escape: str = "\\") -> str:
 
 
 def part(pattern: str, escape: str, lexeme: Lexeme) -> str:
-    """The regular expression for `substring(… SIMILAR pattern ESCAPE escape)`, which gives its only group."""
+    """Return a regular expression whose only group is the result of `substring(… SIMILAR … ESCAPE …)`."""
     pieces = pattern.split(f'{escape}"') if escape else [pattern]
     if len(pieces) == 1:
         return f"(?s)^({as_regex(pattern, escape)})$"
@@ -109,10 +109,10 @@ def part(pattern: str, escape: str, lexeme: Lexeme) -> str:
             position=lexeme.start + 1,
         )
     before, wanted, after = (as_regex(piece, escape) for piece in pieces)
-    # What stands before takes as little as it can.
+    # The prefix must match non-greedily.
     return f"(?s)^(?:{before.replace('.*', '.*?')})({wanted})(?:{after})$"
 
 
 def groups_of(regex: str) -> int:
-    """How many groups a regular expression has whose texts can be asked for."""
+    """Return the number of capture groups in a regular expression."""
     return sum(found[1] is not None for found in _GROUP.finditer(regex))

@@ -1,6 +1,6 @@
-"""A statement under translation: its lexemes, and what its parts are in DuckDB's SQL.
+"""This module applies translation rules to the lexemes of a statement.
 
-Leaves to others: the rules, by which a part becomes another (`patterns.py`, `casts.py`, `calls.py`, `operators.py`).
+The rules are in `patterns.py`, `casts.py`, `calls.py` and `operators.py`.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from ....parser.edits import Edit, edited
 from ....parser.lexer import Lexeme, significant
 
 Rule = Callable[["Statement", int], Iterable[Edit]]
-"""Takes a statement and the index of a lexeme, and gives what is to be changed because of that."""
+"""A rule takes a statement and the index of a lexeme, and returns the edits for that lexeme."""
 
 
 class Statement:
-    """rules: by the word, in upper case, or the symbol at which they look."""
+    """This is a statement being translated. `rules` is keyed by the uppercase word or symbol that triggers each."""
 
     def __init__(self, sql: str, kind: StatementKind, rules: Mapping[str, Rule]) -> None:
         self.sql = sql
@@ -25,7 +25,7 @@ class Statement:
         self._rules = rules
 
     def edits(self, first: int = 0, last: int | None = None) -> Iterator[Edit]:
-        """What changes from one lexeme up to another. What was replaced as a whole is not looked at again."""
+        """Yield the edits for a range of lexemes, skipping spans that were already replaced."""
         last = len(self.lexemes) if last is None else last
         behind = 0
         for index in range(first, last):
@@ -37,7 +37,7 @@ class Statement:
                     behind = max(behind, edit.end)
 
     def written(self, first: int, last: int) -> str:
-        """What stands from one lexeme up to another, in DuckDB's SQL."""
+        """Return a range of lexemes translated into DuckDB's SQL."""
         if first >= last:
             return ""
         start, end = self.lexemes[first].start, self.lexemes[last - 1].end
@@ -49,6 +49,6 @@ class Statement:
         return edited(self.sql[start:end], inner)
 
     def is_followed_by(self, index: int, *words: str) -> bool:
-        """Whether these words or symbols stand behind a lexeme."""
+        """Return whether these words or symbols follow the lexeme at `index`."""
         ahead = self.lexemes[index + 1 : index + 1 + len(words)]
         return [lexeme.upper or lexeme.text for lexeme in ahead] == list(words)

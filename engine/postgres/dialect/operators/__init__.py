@@ -1,4 +1,4 @@
-"""PostgreSQL's operators, translated according to their operand types.
+"""This package translates PostgreSQL's operators according to their operand types.
 
 `d || x` merges two documents, appends to an array or concatenates strings, and `level > 'low'` follows an enum's order;
 the SQL alone does not say which. `parser.py` finds the expressions, `operand_types.py` gets their types from DuckDB's
@@ -9,6 +9,6 @@ an error naming its argument types. This costs one bind per distinct operand, on
 would need no probing, but views, the WAL and exports would depend on them, and the planner would not see the
 comparisons.
 
-Promises: the result uses only DuckDB's own functions, so views, the WAL and other nodes need nothing of ours. An
-operator gives PostgreSQL's result or an error; `python -m tests.operators` checks that.
+The result uses only DuckDB's own functions. An operator gives either PostgreSQL's result or an error, which `python -m
+tests.operators` checks.
 """

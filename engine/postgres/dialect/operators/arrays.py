@@ -1,4 +1,4 @@
-"""PostgreSQL's operators for arrays, over DuckDB's lists. They differ mostly where NULLs are involved."""
+"""This module implements PostgreSQL's array operators on DuckDB's lists. They differ mostly in NULL handling."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from .calls import UNKNOWN, UNTYPED, Call, Family, Operand
 
 
 def as_array(operand: Operand, kind: str) -> Operand:
-    """An untyped operand as an array of this type; any other as it is."""
+    """Cast an untyped operand to the array type `kind`. Return other operands unchanged."""
     if not operand.is_untyped:
         return operand
     kind = re.sub(
@@ -25,12 +25,12 @@ def _array_type(call: Call) -> str:
 
 
 def compare(call: Call) -> str:
-    """An operator that DuckDB has, once its untyped operands are arrays."""
+    """Keep DuckDB's operator, but cast its untyped operands to arrays."""
     return call.with_operands([as_array(one, _array_type(call)) for one in call.operands])
 
 
 def quantified(call: Call) -> str | None:
-    """`value < ANY ('{1,2}')`: the elements have the type of the value."""
+    """Translate `value < ANY ('{1,2}')`, giving the elements the type of the value."""
     value, array = call.operands
     if value.is_untyped or value.type == UNKNOWN:
         return None
@@ -38,7 +38,7 @@ def quantified(call: Call) -> str | None:
 
 
 def concatenate(call: Call) -> str:
-    """`||` of two arrays, or of an array and an element."""
+    """Translate `||` of two arrays, or of an array and an element."""
     left, right = (as_array(one, _array_type(call)) if one.type == UNTYPED else one for one in call.operands)
     depths = [(one.type or "").count("[") for one in (left, right)]
     if depths[0] > depths[1]:
@@ -49,7 +49,7 @@ def concatenate(call: Call) -> str:
 
 
 def contains(call: Call) -> str:
-    """`@>` and `<@`: no array contains a NULL element."""
+    """Translate `@>` and `<@`, for which a NULL element is never contained."""
     operands = [as_array(one, _array_type(call)) for one in call.operands]
     whole, part = ("{0}", "{1}") if call.operator == "@>" else ("{1}", "{0}")
     answer = f"list_has_all({whole}, {part}) AND list_position({part}, NULL) IS NULL"
@@ -57,7 +57,7 @@ def contains(call: Call) -> str:
 
 
 def subscript(call: Call) -> str:
-    """Nothing stands before the first element; DuckDB counts negative subscripts from the end."""
+    """Clamp negative subscripts to 0, because DuckDB would count them from the end."""
     array, *bounds = call.operands
     return call.with_operands([array, *(_not_negative(call, bound) for bound in bounds)])
 

@@ -1,4 +1,4 @@
-"""An operator or function with its typed operands: what a rule gets, and the tools with which it writes SQL."""
+"""This module defines the typed calls that rules receive, and helpers for generating SQL."""
 
 from __future__ import annotations
 
@@ -10,13 +10,13 @@ from ....lazy import dataclass
 from ....types import quote_string
 
 UNTYPED = ""
-"""The type of a string literal, a NULL or a parameter: it comes from the other operands."""
+"""String literals, NULLs and parameters are untyped, and take their type from the other operands."""
 UNKNOWN = "?"
-"""The type of an operand that DuckDB cannot bind, as in the body of a macro."""
+"""This is the type of an operand that DuckDB cannot bind, as in the body of a macro."""
 
 
 class Family(StrEnum):
-    """A group of types that the same rules apply to."""
+    """A family is a group of types to which the same rules apply."""
 
     JSON = "json"
     ARRAY = "array"
@@ -30,7 +30,7 @@ class Family(StrEnum):
 
 
 def family_of(kind: str, declared: str = "") -> Family:
-    """That of a DuckDB type. declared: the PostgreSQL type, if it says more."""
+    """Return the family of a DuckDB type. `declared` is the PostgreSQL type, if that is more specific."""
     if kind.endswith("]"):
         return Family.ARRAY
     if kind.startswith("ENUM("):
@@ -48,7 +48,7 @@ def family_of(kind: str, declared: str = "") -> Family:
 
 @dataclass(frozen=True, slots=True)
 class Extraction:
-    """How a value is taken out of a JSON document. write: makes the SQL from that of the document and the keys."""
+    """An extraction reads a value from a JSON document. `write` builds its SQL from the SQL of `inputs`."""
 
     inputs: tuple[Operand, ...]
     write: Callable[..., str]
@@ -56,13 +56,16 @@ class Extraction:
 
 @dataclass(frozen=True, slots=True)
 class Operand:
-    """An expression, already translated.
+    """An `Operand` is an expression that has already been translated.
 
-    type: DuckDB's; None if it has not been asked for. declared: PostgreSQL's, where that says more, such as `jsonb` or
-    `bpchar(3)`. is_key: it is a column of a primary key or shard key. literal: the text of a constant, also under a
-    cast. value: that of a parameter, if the translation is for one run. is_simple: repeating it is cheap and changes
-    nothing. extraction: set if it is a value out of a JSON document. protected: of a changed document, the SQL
-    before it is printed (`json_text.py`).
+    - `type` is its DuckDB type, or None if that has not been probed.
+    - `declared` is its PostgreSQL type where that is more specific, such as `jsonb` or `bpchar(3)`.
+    - `is_key` marks a column of a primary key or shard key.
+    - `literal` is the text of a constant, even under a cast.
+    - `value` is a parameter's value, if the translation is for a single run.
+    - `is_simple` means that evaluating it repeatedly is cheap and has no side effects.
+    - `extraction` is set for a value that is read from a JSON document.
+    - `protected` is the SQL of a modified document before it is printed (`json_text.py`).
     """
 
     sql: str
@@ -78,30 +81,31 @@ class Operand:
 
     @property
     def family(self) -> Family:
-        """That of its type."""
+        """Return the family of the operand's type."""
         return family_of(self.type or "", self.declared)
 
     @property
     def is_untyped(self) -> bool:
-        """Whether it takes its type from where it stands. Drivers declare many parameters as text that are not."""
+        """Return whether the type comes from the context. Drivers declare many non-text parameters as text."""
         return self.type == UNTYPED or (self.type == "VARCHAR" and self.declared == "parameter")
 
     def written(self, sql: str, kind: str | None = None) -> Operand:
-        """The operand with other SQL that computes it."""
+        """Return a copy of the operand with different SQL."""
         return replace(self, sql=sql, type=kind or self.type, extraction=None, protected="")
 
     def cast(self, kind: str) -> Operand:
-        """The operand as a value of this type."""
+        """Return the operand cast to `kind`."""
         return self if self.type == kind else self.written(f"CAST({self.sql} AS {kind})", kind)
 
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One use of an operator or function.
+    """A `Call` is one use of an operator or function.
 
-    operator, detail, clause: as in `parser.Node`. with_operands: the text as the user wrote it, with other operands.
-    is_postgresql: the session has that dialect. is_stored: it is part of a table or index definition, where DuckDB
-    allows no lambda. is_write: it is part of DML. has_alias: a name follows it.
+    `operator`, `detail` and `clause` are as in `parser.Node`. `with_operands` returns the user's text with other
+    operands substituted. `is_postgresql` gives the session's dialect. `is_stored` marks a call in a table or index
+    definition, where DuckDB allows no lambda, and `is_write` one in DML. `has_alias` means that a name follows the
+    call.
     """
 
     operator: str
@@ -116,7 +120,7 @@ class Call:
     has_alias: bool
 
     def let(self, operands: Sequence[Operand], write: Callable[..., str], name: str = "__operands") -> str:
-        """The expression that `write` makes from the SQL of the operands, each of which is evaluated once."""
+        """Return the expression that `write` builds from the operands' SQL, evaluating each operand once."""
         inline = write(
             *(
                 one.sql if one.literal is not None and one.sql[0] == "'" else f"({one.sql})"
@@ -133,19 +137,19 @@ class Call:
 
 
 Rewrite = Callable[[Call], Operand | str | None]
-"""Gives what replaces a call; None to leave it as it is."""
+"""A rewrite returns the replacement for a call, or None to leave it unchanged."""
 
 
 def bind(value: str, name: str, body: str) -> str:
-    """`body`, in which `name` stands for `value`."""
+    """Return SQL that evaluates `body` with `name` bound to `value`."""
     return f"list_transform([{value}], lambda {name}: {body})[1]"
 
 
 def string(text: str) -> str:
-    """A string literal that no later step takes for bytes or for an array."""
+    """Return a string literal that no later step mistakes for bytes or an array."""
     return quote_string(text) + ("::VARCHAR" if "\\" in text or text.startswith("{") else "")
 
 
 def substituted(value: str, pattern: str, replacement: str) -> str:
-    """The text with every match of a regular expression replaced."""
+    """Return SQL that replaces every match of a regular expression in `value`."""
     return f"regexp_replace({value}, {string(pattern)}, {string(replacement)}, 'g')"

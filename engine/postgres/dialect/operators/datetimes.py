@@ -1,4 +1,4 @@
-"""PostgreSQL's arithmetic for dates, times and intervals, and its names of time zones."""
+"""This module implements PostgreSQL's date, time and interval arithmetic, and its time zone names."""
 
 from __future__ import annotations
 
@@ -34,12 +34,12 @@ _ABBREVIATIONS = {
     "AST": "-4",
     "HST": "-10",
 }
-"""Hours east of UTC. In PostgreSQL an abbreviation is a fixed offset; DuckDB takes some for regions."""
+"""These offsets are hours east of UTC. PostgreSQL treats them as fixed, but DuckDB reads some names as regions."""
 _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 
 
 def add(call: Call) -> str:
-    """`+`."""
+    """Translate `+`."""
     left, right = (_beside(one, other) for one, other in (call.operands, call.operands[::-1]))
     if left.type == "INTERVAL" and right.type == _ZONED:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
@@ -47,13 +47,13 @@ def add(call: Call) -> str:
 
 
 def _beside(operand: Operand, other: Operand) -> Operand:
-    """An untyped literal that is added to a time or an interval is an interval."""
+    """Cast an untyped literal to an interval, unless it is added to a date."""
     is_open = operand.is_untyped and operand.literal is not None and other.type != "DATE"
     return operand.cast("INTERVAL") if is_open else operand
 
 
 def subtract(call: Call) -> str:
-    """`-`. An untyped operand has the type of the other one."""
+    """Translate `-`. An untyped operand takes the type of the other one."""
     left, right = call.operands
     if left.type == UNTYPED and (left.literal is not None or right.type != "INTERVAL"):
         left = left.cast(right.type or "")
@@ -68,13 +68,13 @@ def subtract(call: Call) -> str:
     if kinds == {"TIME"}:
         return f"to_microseconds(epoch_us({left.sql}) - epoch_us({right.sql}))"
     if _ZONED in kinds and all(kind and kind.startswith(("TIMESTAMP", "DATE")) for kind in kinds):
-        # The elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
+        # Compute the elapsed time. DuckDB subtracts local days, which are not all 24 hours long.
         return f"(timezone('UTC', {left.cast(_ZONED).sql}) - timezone('UTC', {right.cast(_ZONED).sql}))"
     return _shifted(call, left, "-", right) or call.with_operands((left, right))
 
 
 def _shifted(call: Call, moment: Operand, sign: str, interval: Operand) -> str | None:
-    """PostgreSQL adds months and days before hours, DuckDB after them. That matters where clocks change."""
+    """Apply months and days before hours, as PostgreSQL does. DuckDB's reverse order differs across DST changes."""
     if moment.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
         return None
     days = "date_trunc('day', {1})"
@@ -85,7 +85,7 @@ def _shifted(call: Call, moment: Operand, sign: str, interval: Operand) -> str |
 
 
 def scale(call: Call) -> str | None:
-    """`*` and `/` of an interval and a number."""
+    """Translate `*` and `/` of an interval and a number."""
     left, right = (one.cast("DOUBLE") if one.is_untyped else one for one in call.operands)
     if "INTERVAL" not in (left.type, right.type):
         return None
@@ -97,13 +97,13 @@ def scale(call: Call) -> str | None:
 
 
 def at_time_zone(call: Call) -> str:
-    """`AT TIME ZONE`."""
+    """Translate `AT TIME ZONE`."""
     moment, zone = call.operands
     return call.with_operands((moment.cast(_ZONED) if moment.type == UNTYPED else moment, _zone(call, zone)))
 
 
 def truncate(call: Call) -> str | None:
-    """`date_trunc(field, timestamptz, zone)`."""
+    """Translate `date_trunc(field, timestamptz, zone)`."""
     if len(call.operands) != 3:
         return None
     field, moment, zone = call.operands
@@ -116,7 +116,7 @@ def truncate(call: Call) -> str | None:
 
 
 def _zone(call: Call, zone: Operand) -> Operand:
-    """A time zone as DuckDB names it. PostgreSQL counts the hours of `UTC+3` to the west, as POSIX does."""
+    """Return DuckDB's name for a time zone. PostgreSQL counts the hours of `UTC+3` westward, as POSIX does."""
     if zone.type == "INTERVAL" or "/" in (zone.literal or "") or (zone.literal or "").upper() == "UTC":
         return zone
     known = " ".join(f"WHEN '{name}' THEN 'GMT{hours}'" for name, hours in _ABBREVIATIONS.items())

@@ -1,4 +1,4 @@
-"""Gives untyped operands the type of the enum beside them: DuckDB would compare both as text."""
+"""This module casts untyped operands to the other operand's enum type. DuckDB would compare both as text."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _EQUALITIES = frozenset({"=", "<>", "!=", "IN", "IS DISTINCT FROM", "IS NOT DIST
 
 
 def unify(call: Call) -> str:
-    """A comparison, or an expression whose operands share one type, such as CASE. Raises errors.Error."""
+    """Translate a comparison, or an expression such as CASE whose operands share a type. Raises errors.Error."""
     kind = next(one.type or "" for one in call.operands if one.family is Family.ENUM)
     _check(call, kind, (one.literal for one in call.operands if one.is_untyped))
     if (
@@ -22,19 +22,19 @@ def unify(call: Call) -> str:
         and call.operands[0].is_untyped
         and any(one.is_untyped for one in call.operands[1:])
     ):
-        # PostgreSQL compares the two untyped ones as text, which nobody means.
+        # PostgreSQL compares the two untyped operands as text, which is hardly intended.
         raise NotSupportedError(
             "BETWEEN with an untyped value, an untyped bound and an enum is not supported",
             position=call.position,
             hint="Cast the value to the enum.",
         )
-    if call.operator in _EQUALITIES:  # These are right as text, and the planner can route by a plain literal.
+    if call.operator in _EQUALITIES:  # Equality works on text, and the planner can route by a plain literal.
         return call.with_operands(call.operands)
     return call.with_operands([_typed(one, kind) for one in call.operands])
 
 
 def quantified(call: Call) -> str | None:
-    """`value < ANY (array)` and the like. Raises DataError."""
+    """Translate `value < ANY (array)` and the like. Raises DataError."""
     if len(call.operands) != 2:
         return None
     value, array = call.operands

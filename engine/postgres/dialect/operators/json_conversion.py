@@ -63,7 +63,7 @@ def _converted(call: Call, value: str, kind: Type, depth: int) -> str | None:
 
 
 def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
-    """The fields of an anonymous row are called f1, f2 and so on."""
+    """Return SQL for a row with converted fields, or None. Anonymous fields are named f1, f2 and so on."""
     numbers = range(1, len(kind.parts) + 1)
     names = kind.names or [f"f{number}" for number in numbers]
     fields = [f"{row}.{quote_identifier(one)}" for one in kind.names] or [f"{row}[{one}]" for one in numbers]

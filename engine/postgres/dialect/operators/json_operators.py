@@ -1,8 +1,8 @@
-"""PostgreSQL's operators and functions for `json` and `jsonb`.
+"""This module translates PostgreSQL's operators and functions for `json` and `jsonb`.
 
-Promises: a changed document keeps every digit of its numbers. In PostgreSQL's dialect a `jsonb` result has the text
-that PostgreSQL gives it, except inside a table or index definition.
-Leaves to others: that text (`json_text.py`), comparing values (`json_values.py`).
+A modified document keeps every digit of its numbers. In PostgreSQL's dialect a `jsonb` result is formatted as in
+PostgreSQL, except inside a table or index definition. `json_text.py` does the formatting, and `json_values.py` the
+comparisons.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from .json_text import as_json, as_jsonb, protected
 
 _PLAIN_KEY = re.compile(r"[^\W\d]\w*")
 _POINTER_STEP = re.compile(r"0|[1-9][0-9]*|[^-+\s0-9].*", re.DOTALL)
-"""A step of a path that means the same in a JSON pointer."""
+"""This matches a path step that means the same in a JSON pointer."""
 _LAST_STEP = re.compile(r"(\(.*) -> ((?:'[^']*'|-?\d+)\))", re.DOTALL)
 _INTEGER = re.compile(r"U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTEGER")
 _OF_KEYS = {"?": "list_contains", "?|": "list_has_any", "?&": "list_has_all"}
@@ -31,7 +31,7 @@ _CONTAINERS = "('ARRAY', 'OBJECT')"
 
 
 def _document(operand: Operand) -> Operand:
-    """The operand as JSON, by the cheapest SQL: for uses in which the spelling of its values does not matter."""
+    """Return the operand as JSON using the cheapest SQL, for uses where formatting does not matter."""
     if operand.extraction is not None:
         return operand.written(
             operand.extraction.write(*(f"({one.sql})" for one in operand.extraction.inputs))
@@ -44,7 +44,7 @@ def _is_document(operand: Operand) -> bool:
 
 
 def unspelled(operand: Operand) -> Operand:
-    """A value out of a document in DuckDB's spelling, which is cheaper; any other operand as it is."""
+    """Return an extracted value in DuckDB's cheaper formatting. Return other operands unchanged."""
     if operand.extraction is None:
         return operand
     value = _document(operand)
@@ -52,13 +52,13 @@ def unspelled(operand: Operand) -> Operand:
 
 
 def _as_text(value: str) -> str:
-    """The text of an extracted value. `->>` in place of the last `->` saves parsing it again."""
+    """Return SQL for the text of an extracted value. Turning the last `->` into `->>` saves a parse."""
     found = _LAST_STEP.fullmatch(value)
     return f"({value} ->> '$')" if found is None else f"{found[1]} ->> {found[2]}"
 
 
 def json_as_text(call: Call, operand: Operand) -> str:
-    """The text of a JSON value."""
+    """Return SQL for the text of a JSON value."""
     if operand.declared != "jsonb" or operand.extraction is not None or call.is_stored:
         return f"CAST({operand.sql} AS VARCHAR)"
     return as_jsonb(protected(operand.sql))
@@ -68,7 +68,7 @@ def json_as_text(call: Call, operand: Operand) -> str:
 
 
 def extract(call: Call) -> Operand | None:
-    """`->`, `->>`, `#>` and `#>>`."""
+    """Translate `->`, `->>`, `#>` and `#>>`."""
     document, key = call.operands
     if not _is_document(document):
         return None
@@ -82,7 +82,7 @@ def extract(call: Call) -> Operand | None:
 
 
 def subscript(call: Call) -> Operand | None:
-    """`document[key]`."""
+    """Translate `document[key]`."""
     document, *keys = call.operands
     if document.family is not Family.JSON or call.detail != "[]" or len(keys) != 1:
         return None
@@ -128,7 +128,7 @@ def _by_key(key: Operand) -> Extraction:
 
 
 def _by_index(index: Operand, *, has_scalars: bool) -> Extraction:
-    """has_scalars: a scalar counts as an array of one element, as it does in `jsonb`."""
+    """Return an extraction by index. With `has_scalars`, a scalar acts as a one-element array, as in `jsonb`."""
     constant = () if index.literal is None else (index.literal,)
 
     def write(document: str, number: str) -> str:
@@ -143,7 +143,7 @@ def _by_index(index: Operand, *, has_scalars: bool) -> Extraction:
 
 
 def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
-    """By a JSON pointer; None for a path that none can express."""
+    """Return an extraction by JSON pointer, or None if no pointer can express the path."""
     known = [step for step in steps or () if step is not None and _POINTER_STEP.fullmatch(step)]
     if not steps or len(known) < len(steps):
         return None
@@ -167,7 +167,7 @@ def _escaped(key: str) -> str:
 
 
 def _pointer(steps: str, *, is_strict: bool) -> str:
-    """The JSON pointer for a path into the one element of `__root`. is_strict: an invalid step is an error."""
+    """Return SQL for the JSON pointer of a path into `__root`'s only element. `is_strict` rejects bad steps."""
     index = "__step::INT32 + if(__step::INT32 < 0, json_array_length(__root, __above), 0)"
     step = (
         f"CASE WHEN json_type(__root, __above) IS DISTINCT FROM 'ARRAY' THEN {_escaped('__step')}"
@@ -178,11 +178,11 @@ def _pointer(steps: str, *, is_strict: bool) -> str:
     return f"list_reduce({steps}, lambda __above, __step: __above || '/' || {step}, '/0')"
 
 
-# Tests.
+# Predicates.
 
 
 def _tested(call: Call, operands: Sequence[Operand], write: Callable[..., str]) -> Operand:
-    """The result of a test, which is NULL if an operand is."""
+    """Return a Boolean operand that is NULL if any input is NULL."""
     return Operand(call.let(operands, _strict(write)), "BOOLEAN")
 
 
@@ -191,7 +191,7 @@ def _strict(write: Callable[..., str]) -> Callable[..., str]:
 
 
 def has_key(call: Call) -> Operand | None:
-    """`?`, `?|` and `?&`."""
+    """Translate `?`, `?|` and `?&`."""
     document, keys = call.operands
     if document.family is not Family.JSON:
         return None
@@ -203,7 +203,7 @@ def has_key(call: Call) -> Operand | None:
 
 
 def contains(call: Call) -> Operand:
-    """`@>` and `<@`."""
+    """Translate `@>` and `<@`."""
     known = [_known(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
 
     def write(*names: str) -> str:
@@ -218,21 +218,21 @@ def contains(call: Call) -> Operand:
 
 
 def _known(operand: Operand) -> list[Any]:
-    """The value of a literal or a parameter, as the only element; empty for any other operand."""
+    """Return the parsed JSON of a literal or parameter in a one-element list, or else an empty list."""
     text = operand.value if operand.literal is None else operand.literal
     try:
         return [json.loads(text)] if isinstance(text, str) else []
     except ValueError:
-        return []  # DuckDB reports it.
+        return []  # DuckDB reports the invalid JSON.
 
 
 def compare(call: Call) -> Operand | str | None:
-    """Comparisons, IN and IS DISTINCT FROM."""
+    """Translate comparisons, IN and IS DISTINCT FROM."""
     if not all(map(_is_document, call.operands)):
         return None
     value, *others = call.operands
     if value.is_untyped and any(one.is_untyped for one in others):
-        # PostgreSQL compares the two untyped ones as text, which nobody means.
+        # PostgreSQL compares the two untyped operands as text, which is hardly intended.
         raise NotSupportedError(
             f"{call.operator} with an untyped value on both sides and jsonb is not supported",
             position=call.position,
@@ -248,17 +248,17 @@ def compare(call: Call) -> Operand | str | None:
 
 
 def sort_key(call: Call) -> str:
-    """What replaces a `jsonb` value in ORDER BY."""
+    """Return the expression that replaces a `jsonb` value in ORDER BY."""
     return call.let([_document(call.operands[0])], _strict(json_values.sort_key))
 
 
-# Changes.
+# Modifications.
 
 
 def _changed(
     call: Call, documents: Sequence[Operand], others: Sequence[Operand], write: Callable[..., str]
 ) -> Operand:
-    """The `jsonb` that `write` makes from protected documents and other operands; NULL if one of them is."""
+    """Return the `jsonb` that `write` builds from protected documents and `others`. A NULL input gives NULL."""
     operands = [
         *(one.written(one.protected or protected(one.cast("JSON").sql)) for one in documents),
         *others,
@@ -272,7 +272,7 @@ def _elements(value: str) -> str:
 
 
 def concatenate(call: Call) -> Operand | None:
-    """`||`; None unless both operands are documents."""
+    """Translate `||`, or return None unless both operands are documents."""
     if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
         return None
     is_jsonb = any(one.declared == "jsonb" for one in call.operands)
@@ -290,7 +290,7 @@ def concatenate(call: Call) -> Operand | None:
 
 
 def delete(call: Call) -> Operand | None:
-    """`-` with a key, an array of keys or an index."""
+    """Translate `-` with a key, an array of keys or an index."""
     document, key = call.operands
     if document.family is not Family.JSON:
         return None
@@ -314,7 +314,7 @@ def delete(call: Call) -> Operand | None:
 
 
 def _at_path(document: str, steps: str, verb: str, change: str) -> str:
-    """The document after `change`, which makes a new `__root`, using `__target`: the pointer for the steps."""
+    """Return SQL that applies `change`, which computes a new `__root` from `__target`, the pointer for `steps`."""
     changed = bind(_pointer(steps, is_strict=True), "__target", f"json_extract({change}, '/0')")
     return (
         f"CASE WHEN json_type({document}) NOT IN {_CONTAINERS} THEN error('cannot {verb} path in scalar')"
@@ -323,7 +323,7 @@ def _at_path(document: str, steps: str, verb: str, change: str) -> str:
 
 
 def delete_path(call: Call) -> Operand | None:
-    """`#-`."""
+    """Translate `#-`."""
     document, path = call.operands
     if not _is_document(document):
         return None
@@ -336,7 +336,7 @@ def delete_path(call: Call) -> Operand | None:
 
 
 def set_path(call: Call) -> Operand | None:
-    """`jsonb_set(document, path, value [, create_if_missing])`."""
+    """Translate `jsonb_set(document, path, value [, create_if_missing])`."""
     if len(call.operands) not in (3, 4):
         return None
     document, path, value, creates = (*call.operands, Operand("true", "BOOLEAN"))[:4]
@@ -357,7 +357,7 @@ def set_path(call: Call) -> Operand | None:
 
 
 def each(call: Call) -> str | None:
-    """`jsonb_each(document)` and its variants, in FROM: the columns `key` and `value`."""
+    """Translate `jsonb_each(document)` and its variants in FROM, with the columns `key` and `value`."""
     name = call.operator.removesuffix("()")
     if (
         len(call.operands) != 1

@@ -1,7 +1,7 @@
-"""SQL that keeps the digits of JSON numbers, and prints a document as PostgreSQL prints `jsonb`.
+"""This module builds SQL that preserves the digits of JSON numbers, and prints `jsonb` as PostgreSQL does.
 
 DuckDB's JSON functions turn every fractional number into a DOUBLE. So a document is *protected* first: each number
-becomes a string that begins with U+0000, which PostgreSQL allows in no `jsonb`.
+becomes a string that begins with U+0000, which PostgreSQL does not allow in `jsonb`.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from .calls import bind, string, substituted
 
 STRING = r'"(?:[^"\\]|\\.)*"'
-"""A regular expression for a JSON string."""
+"""This regular expression matches a JSON string."""
 _MARK = r'"\u0000'
 _TOKENS = string(f'{STRING}:?|[^"]+')
 _EXPONENT = r'^"\\u0000.*[eE]'
@@ -21,22 +21,22 @@ _WITHOUT_EXPONENT = bind(
     " || repeat('0', __n.e::INT16 - len(__n.f)),"
     f""" printf('^0*(.+)(.{{%d}})$', greatest(len(__n.f) - __n.e::INT16, 0)), {_AT_POINT}), '.') || '"'""",
 )
-"""The protected number `__t` in positional notation. Its parts: head, whole digits, fraction, exponent."""
+"""This SQL expands the exponent of the protected number `__t`, split into head, whole part, fraction and exponent."""
 
 
 def protected(document: str) -> str:
-    """The document with its numbers as marked strings."""
+    """Return SQL that turns a document's numbers into marked strings."""
     marked = substituted(document, rf"({STRING})|(-?\d[\d.eE+-]*)", r'\1"\\u0000\2"')
     return f"CAST(replace({marked}, {string(_MARK + chr(34))}, '') AS JSON)"
 
 
 def as_json(document: str) -> str:
-    """The text of a protected document, without blanks and with its keys in their order."""
+    """Return SQL that prints a protected document without blanks, and with its keys in their original order."""
     return substituted(document, r'"\\u0000([^"]*)"', r"\1")
 
 
 def as_jsonb(document: str) -> str:
-    """The text of a protected document: shorter keys first, a blank after `:` and `,`, no exponents.
+    """Return SQL that prints a protected document: shorter keys first, blanks after `:` and `,`, no exponents.
 
     Each key gets its length as a marked prefix, by which `json_normalize` then sorts it.
     """

@@ -1,8 +1,8 @@
-"""SQL for equality, order and containment of `jsonb` values, over DuckDB's JSON, which is text.
+"""This module builds SQL for the equality, order and containment of `jsonb`, which DuckDB stores as text.
 
-Promises: containment is exact if one side is known. If neither is, it looks two levels deep, and is an error if the
-answer lies deeper: DuckDB takes four times as long to plan each further level. Fractional numbers compare as DOUBLE.
-Leaves to others: operands that are NULL (`json_operators.py`).
+Containment is exact if one side is a known value. Otherwise it checks two levels, and fails if the answer depends on
+deeper ones, since each further level quadruples DuckDB's planning time. Fractional numbers compare as DOUBLE.
+`json_operators.py` handles NULL operands.
 """
 
 from __future__ import annotations
@@ -21,29 +21,29 @@ _NO_ORDER = "error('ordering jsonb arrays or objects of the same size is not sup
 _RANKS = (
     "WHEN 'NULL' THEN 0 WHEN 'VARCHAR' THEN 1 WHEN 'BOOLEAN' THEN 3 WHEN 'ARRAY' THEN 4 WHEN 'OBJECT' THEN 5"
 )
-"""PostgreSQL's order of the kinds of values; numbers have 2."""
+"""This is PostgreSQL's sort order of JSON types. Numbers have rank 2."""
 _EXACT_BELOW = 2**53
 
 
 def normalized(value: str) -> str:
-    """A text that is the same for equal values."""
+    """Return SQL for a canonical text, which is the same for equal values."""
     return substituted(f"json_normalize({value})", rf"({STRING})|[.]0\b", r"\1")
 
 
 def sort_key(value: str) -> str:
-    """What sorts as `jsonb` does, except that arrays or objects of one size sort by their text."""
+    """Return a key that sorts as `jsonb` does, except that equal-sized arrays or objects sort by their text."""
     return f"({_size_key(value)}, if({_rank(value)} = 1, json_extract_string({value}, '$'), {normalized(value)}))"
 
 
 def compared(left: str, operator: str, right: str) -> str:
-    """An ordering comparison. It fails for different arrays or objects of one size."""
+    """Return SQL for an ordering comparison, which fails for different arrays or objects of equal size."""
     differ = f"{normalized(left)} <> {normalized(right)}"
     is_open = f"{_rank(left)} > 3 AND {_size_key(left)} = {_size_key(right)} AND {differ}"
     return f"if({is_open}, {_NO_ORDER}, {sort_key(left)} {operator} {sort_key(right)})"
 
 
 def _size_key(value: str) -> str:
-    """The kind of a value, then its number or its size. An empty array sorts before everything."""
+    """Return a key of a value's type, then its numeric value or size. An empty array sorts first."""
     text = f"CAST({value} AS VARCHAR)"
     size = f"json_array_length({value}) + len(json_keys({value}))"
     rank = f"if({_is(value, 'ARRAY')} AND {size} = 0, -1, {_rank(value)})"
@@ -51,30 +51,30 @@ def _size_key(value: str) -> str:
 
 
 def keys(value: str) -> str:
-    """The list of an object's keys. Those of an array are its texts, and a text is its own."""
+    """Return SQL for an object's keys, an array's string elements, or a string itself, as a list."""
     values = f"CASE WHEN {_is(value, 'ARRAY')} THEN {_elements(value)} ELSE [{value}] END"
     texts = f"list_filter({values}, lambda jsonb_one: {_is('jsonb_one', 'VARCHAR')})"
     plain = f"list_transform({texts}, lambda jsonb_one: json_extract_string(jsonb_one, '$'))"
     return f"list_concat(json_keys({value}), {plain})"
 
 
-# At the top, and only there, an array also contains each of its scalars.
+# Only at the top level does an array also contain each of its scalars.
 
 
 def contains_known(whole: str, part: Any) -> str:
-    """Whether a JSON has all of a value of Python's."""
+    """Return SQL that tests whether the JSON expression `whole` contains the Python value `part`."""
     forms = [part] if isinstance(part, dict | list) else [part, [part]]
     return f"({' OR '.join(_has_known(whole, form, 0) for form in forms)}) IS TRUE"
 
 
 def known_contains(whole: Any, part: str) -> str:
-    """Whether a value of Python's has all of a JSON."""
+    """Return SQL that tests whether the Python value `whole` contains the JSON expression `part`."""
     scalars = [one for one in whole if not isinstance(one, dict | list)] if isinstance(whole, list) else []
     return f"({' OR '.join(_known_has(form, part, 0) for form in (whole, *scalars))}) IS TRUE"
 
 
 def contains(whole: str, part: str) -> str:
-    """Whether a JSON has all of another."""
+    """Return SQL that tests whether one JSON expression contains another."""
     listed = f"CASE WHEN {_rank(whole)} = 4 AND {_rank(part)} < 4 THEN json_array({part}) ELSE {part} END"
     return _has(whole, listed, _DEPTH)
 
@@ -140,17 +140,17 @@ def _rank(value: str) -> str:
 
 
 def _member(value: str, key: str) -> str:
-    """By a JSON pointer, in which any key can be written."""
+    """Return SQL that extracts a member by JSON pointer, which can express any key."""
     return f"json_extract({value}, {quote_string('/' + key.replace('~', '~0').replace('/', '~1'))})"
 
 
 def _elements(value: str) -> str:
-    """Those of an array, among which `null` is a value."""
+    """Return SQL for the elements of an array, keeping JSON `null` as a value."""
     return f"json_extract({value}, '$[*]')"
 
 
 def _children(value: str) -> str:
-    """(key, value) of what an object or an array has; the keys of an array are NULL."""
+    """Return SQL for the (key, value) pairs of an object or array. An array's keys are NULL."""
     return f"list_zip(json_keys({value}), list_concat(json_extract({value}, '$.*'), {_elements(value)}))"
 
 

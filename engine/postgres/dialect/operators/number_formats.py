@@ -1,6 +1,6 @@
-"""`to_char` of a number, for templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`.
+"""This module implements `to_char` of a number, for templates of `9`, `0`, `,`, `.`, `G`, `D`, `FM`, `S` and `MI`.
 
-Leaves to others: templates for dates, and refusing the rest (`additions/renamed_functions.py`).
+`additions/renamed_functions.py` handles date templates, and rejects all others.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ _TEMPLATE = re.compile(
 
 
 def to_char(call: Call) -> str | None:
-    """The SQL for such a call; None for any other."""
+    """Translate a call with a supported number template, or return None."""
     found = _TEMPLATE.fullmatch(call.operands[1].literal or "") if len(call.operands) == 2 else None
     if found is None or (found["plus"] and found["minus"]):
         return None
@@ -39,7 +39,7 @@ def to_char(call: Call) -> str | None:
 
 
 def _digits(digits: str, whole: str, fraction: str, *, is_compact: bool) -> str:
-    """The digits with their separators. digits: the SQL for those before the point, without leading zeros."""
+    """Return SQL for the digits with separators. `digits` computes the integer part without leading zeros."""
     groups = whole.split(",")
     places = "".join(groups)
     least = max(len(places.lstrip("9")), int(not fraction))

@@ -1,9 +1,10 @@
-"""The types of operands, from DuckDB's binder.
+"""This module gets the types of operands from DuckDB's binder.
 
-A statement with an untranslated operator may not bind, so its plan cannot be read. Instead each operator in question
-is replaced by a *probe*: a call that binds its operands and then fails with an error that names their types. The
-binder reports the first probe that it reaches, with the scopes of all names right, and is asked again for the next.
-Promises: nothing runs. What was found is kept for all sessions, by the shape of the statement and the catalog version.
+A statement with an untranslated operator may not bind, so its plan cannot be read. Instead each such operator is
+replaced by a *probe*: a call that binds its operands and then fails with an error that names their types. The binder
+reports the first probe that it reaches, with all names correctly scoped, and is called again for the next.
+
+Nothing is executed. The results are cached for all sessions, by statement shape and catalog version.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ _SHAPES, _LONGEST_TEXT = 4096, 16_384
 _TYPED_BY_STRING = re.compile(
     r"(?i)(?:\bread_\w+|\bquery\w*|from_json|struct_extract)\s*\(|\b(?:from|join)\s*'"
 )
-"""What makes the type of a column depend on a string, which a shape leaves out."""
+"""These constructs make a column's type depend on a string literal, which a shape omits."""
 _HINTS = {
     Family.JSON: re.compile(r"json|->|#>"),
     Family.ARRAY: re.compile(r"\[|'\{|array|list|regexp_|split"),
@@ -52,17 +53,17 @@ _HINTS = {
     ),
     Family.BYTEA: re.compile(r"bytea|blob|code|sha\d|unhex|base64"),
 }
-"""What shows in a statement's text that it may make a value of a family."""
+"""These patterns indicate that a statement may produce a value of a family."""
 
 
 def probe(operands: Iterable[tuple[int, str]]) -> str:
-    """The probe for some numbered operands."""
+    """Return the probe expression for the numbered operands."""
     fields = ", ".join(f"{_FIELD}{number} := ({sql})" for number, sql in operands)
     return f"{_FUNCTION}(struct_pack({fields}))"
 
 
 def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[dict[int, str], str]:
-    """The types in the first probe that the binder reaches, by number; or none, and what it objects to instead."""
+    """Return the operand types of the first probe that the binder reaches, if any, and its error message."""
     try:
         errors = [
             message
@@ -78,7 +79,7 @@ def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[di
 
 
 def _as_query(sql: str) -> str:
-    """The query or DML inside a statement; for a table or index definition, a query of its probes."""
+    """Return the query or DML inside a statement. For table or index DDL, return a query of its probes."""
     reader, kind = Reader(sql), classify(sql).kind
     if kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
         return _as_query(
@@ -114,7 +115,7 @@ def _probes(reader: Reader) -> str:
 
 
 def _columns(sql: str) -> str:
-    """A query with the columns that a definition declares."""
+    """Return a query with the columns that a DDL statement declares."""
     columns = [
         f"CAST(NULL AS {kind}) AS {quote_identifier(name)}"
         for name, kind in column_types(as_duckdb(sql)[0])
@@ -125,9 +126,9 @@ def _columns(sql: str) -> str:
 
 @dataclass(slots=True)
 class Shape:
-    """What is known of the statements that differ only in their literals.
+    """A `Shape` holds the operand `types` of statements that differ only in their literals.
 
-    types: of their operands. is_plain: no rule applies to them. remember: keeps a shape for the next such statement.
+    `is_plain` means that no rule applies to them. `remember` stores the shape in the cache.
     """
 
     remember: Callable[[Shape], None]
@@ -135,7 +136,7 @@ class Shape:
     is_plain: bool = False
 
     def keep(self, *, is_plain: bool) -> None:
-        """All its types were found."""
+        """Cache the shape, once all its types have been found."""
         self.is_plain = is_plain
         self.remember(self)
 
@@ -146,7 +147,7 @@ def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
 
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
-    """That of a statement whose parameters have these types."""
+    """Return the cached or a new shape for a statement whose parameters have these types."""
     if len(sql) > _LONGEST_TEXT or _names_own(context, sql) or _TYPED_BY_STRING.search(sql):
         return Shape(lambda _: None)
     found = fingerprint(sql)
@@ -165,12 +166,12 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
 
 
 def _names_own(context: Context, sql: str) -> bool:
-    """Whether a statement may name something that only its session has."""
+    """Return whether a statement may name a session-local object."""
     return context.has_own_macros or any(name in sql.lower() for name in context.temporaries)
 
 
 class Names:
-    """What the catalog says about the names in a statement, without resolving them."""
+    """This class matches the names in a statement against the catalog, without resolving them."""
 
     def __init__(self, context: Context, expressions: Expressions) -> None:
         self._context = context
@@ -190,7 +191,7 @@ class Names:
 
     @cached_property
     def _has_others(self) -> bool:
-        """Whether it may name a view, a type, a macro or something temporary."""
+        """Return whether the statement may name a view, a type, a macro or a temporary object."""
         definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
         return _names_own(self._context, self._sql) or any(
             one.name.lower() in self._named for one in definitions
@@ -198,12 +199,12 @@ class Names:
 
     @property
     def is_only_about_catalog(self) -> bool:
-        """Whether it reads PostgreSQL's catalog alone, which has its own translation. Such queries are long."""
+        """Return whether the statement reads only PostgreSQL's catalog, whose long queries are translated apart."""
         return not self._named.isdisjoint(relations()) and not self._tables and not self._has_others
 
     @cached_property
     def families(self) -> set[Family]:
-        """Those that its values may belong to; too many rather than too few."""
+        """Return a superset of the type families in the statement."""
         if self._has_others:
             return set(Family)
         folded = self._sql.lower()
@@ -212,9 +213,9 @@ class Names:
         return hinted | {family_of(one) for kind in kinds for one in (kind, kind.removesuffix("[]"))}
 
     def column(self, qualifier: str, name: str) -> Operand:
-        """What is certain of the column that a name means, if that is one of a table; its SQL is left empty.
+        """Return what is certain about the table column that a name refers to, as an operand without SQL.
 
-        A type is given only if no rule is about it, which spares most probes.
+        The type is set only if no rule concerns it, which avoids most probes.
         """
         qualifier, name = qualifier.lower(), name.lower()
         columns, queries = self._aliases
@@ -237,7 +238,7 @@ class Names:
 
     @cached_property
     def _has_hidden_columns(self) -> bool:
-        """Whether it may read a view or the like, whose columns could have any name."""
+        """Return whether the statement may read a view or the like, whose columns could have any name."""
         views = (one.name.lower() for one in self._catalog.definitions if one.kind in ("VIEW", "MACRO TABLE"))
         functions = (
             node
@@ -248,7 +249,7 @@ class Names:
 
     @cached_property
     def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:
-        """By each qualifier that they may have, the empty one too, and by name."""
+        """Return the columns by each possible qualifier, including the empty one, and name."""
         found: dict[tuple[str, str], list[tuple[Column, bool]]] = {}
         words = [word for word in self._names if word != "as"]
         for table in self._tables:

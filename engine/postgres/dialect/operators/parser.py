@@ -1,8 +1,8 @@
-"""Finds the expressions in a statement, with PostgreSQL's operator precedence.
+"""This module finds the expressions in a statement, with PostgreSQL's operator precedence.
 
-Promises: it never fails and needs no grammar of statements: what is not an operand or an operator is skipped. It does
-not recurse into brackets, so no nesting is too deep.
-Leaves to others: whether the statement is valid, and what an operator means (`rules.py`).
+The parser never fails and needs no statement grammar: it skips whatever is not an operand or an operator. It does not
+recurse into brackets, so nesting depth is unlimited. It does not validate the statement, and `rules.py` gives operators
+their meaning.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _KEYWORDS = frozenset(
 _NO_ALIASES = (_KEYWORDS - {"AS"}) | {"LEFT", "RIGHT", "FULL", "INNER", "CROSS", "NATURAL", "WINDOW", "FETCH"}
 _FRAMES = frozenset({"ROWS", "RANGE", "GROUPS"})
 _BEFORE_PARAMETERS = _FRAMES | {"INTERVAL", "FIRST", "NEXT", "SAMPLE"}
-"""Words after which `?` is a parameter, although they could be column names."""
+"""After these words `?` is a parameter, although they could be column names."""
 _QUERIES = frozenset({"SELECT", "WITH", "VALUES", "INSERT", "UPDATE", "DELETE"})
 _CLAUSES = frozenset({"SELECT", "FROM", "JOIN", "ON", "WHERE", "SET", "HAVING", "RETURNING", "WHEN", "LIMIT"})
 _TESTS = frozenset({"NULL", "TRUE", "FALSE", "UNKNOWN"})
@@ -49,12 +49,11 @@ _CLOSING = {"(": ")", "[": "]", "{": "}", "CASE": "END"}
 
 @dataclass(slots=True, eq=False)
 class Node:
-    """An expression.
+    """A `Node` is an expression that spans the lexemes from `first` to `last`.
 
-    operator: a symbol, keywords in upper case, or a function as `name()`; empty for anything else. first, last: the
-    span of its lexemes. operands: those of the operator. children: all expressions directly inside it. detail: the
-    type of a cast, the comparison before ANY or ALL or between rows, the brackets of a subscript. clause: the clause
-    of which it is a whole item, such as `ORDER`.
+    `operator` is a symbol, uppercase keywords, a function as `name()`, or empty. `children` are all direct
+    subexpressions, including the `operands`. `detail` is the type of a cast, the comparison for ANY, ALL or rows, or
+    the brackets of a subscript. `clause` names the clause in which the node is a top-level item, such as `ORDER`.
     """
 
     operator: str
@@ -67,10 +66,10 @@ class Node:
 
 
 class Expressions:
-    """Those of one statement.
+    """This class parses the expressions of one statement.
 
-    nodes: all of them, each after those inside it. roots: the outermost ones. blocks: for each lexeme, the index at
-    which its query block begins. A column name means the same throughout a block. shape: the lexemes, `blanked`.
+    `nodes` lists them all, children first, and `roots` the outermost ones. `blocks` gives each lexeme the start index
+    of its query block, within which a column name has one meaning. `shape` holds the lexemes after `blanked`.
     """
 
     def __init__(self, sql: str) -> None:
@@ -82,25 +81,25 @@ class Expressions:
         self.nodes: list[Node] = []
         self.blocks: list[int] = []
         self._groups: dict[int, tuple[int, list[Node]]] = {}
-        """By the index of an opening bracket or CASE: the index of its end, and the expressions in between."""
+        """This maps the index of an opening bracket or CASE to the index of its end and the expressions inside."""
         self._read_groups()
         self.roots = self._scan(0, len(self.words))
 
     def word(self, index: int) -> str:
-        """A bare word in upper case, any other lexeme as it is; empty outside the statement."""
+        """Return a lexeme's text, uppercased if it is a bare word, or an empty string if out of range."""
         return self.words[index] if 0 <= index < len(self.words) else ""
 
     def span(self, node: Node) -> tuple[int, int]:
-        """The offsets at which its text starts and ends."""
+        """Return the start and end offsets of a node's text."""
         return self.lexemes[node.first].start, self.lexemes[node.last - 1].end
 
     def has_alias(self, node: Node) -> bool:
-        """Whether a name follows an item of FROM."""
+        """Return whether a name follows a FROM item."""
         is_name = node.last < len(self.words) and self.lexemes[node.last].kind in (Kind.WORD, Kind.QUOTED)
         return is_name and self.words[node.last] not in _NO_ALIASES
 
     def aliases(self) -> tuple[set[str], set[str]]:
-        """The names that the statement may give to columns and to queries, in lower case; rather too many."""
+        """Return supersets of the statement's column aliases and query aliases, in lower case."""
         columns: set[str] = set()
         queries: set[str] = set()
         for node in self.nodes:
@@ -128,7 +127,7 @@ class Expressions:
 
     @property
     def defines_table(self) -> bool:
-        """Whether its expressions are defaults, constraints, generated columns or index keys."""
+        """Return whether the expressions are defaults, constraints, generated columns or index keys."""
         return self.word(0) in ("CREATE", "ALTER") and not {
             "SELECT",
             "VALUES",
@@ -152,7 +151,7 @@ class Expressions:
                 self._groups[start] = (index, self._scan(start + 1, index))
 
     def _scan(self, index: int, end: int) -> list[Node]:
-        """The expressions between two lexemes."""
+        """Parse the expressions from `index` to `end`."""
         found: list[Node] = []
         clause = ""
         while index < end:
@@ -185,7 +184,7 @@ class Expressions:
     # Operators.
 
     def _expression(self, index: int, end: int, weakest: int) -> Node | None:
-        """The longest expression at `index` whose operators bind tighter than `weakest`."""
+        """Parse the longest expression at `index` whose operators bind tighter than `weakest`."""
         left = self._operand(index, end)
         while left is not None and left.last < end:
             at = left.last + 1 + (self.word(left.last + 1) == "NOT")
@@ -201,7 +200,7 @@ class Expressions:
         return left
 
     def _operator(self, index: int) -> tuple[str, int]:
-        """The binary operator at `index` and the index after it; empty if there is none."""
+        """Return the binary operator at `index`, or an empty string, and the index after it."""
         word = self.words[index]
         if word == "?" and self.word(index - 1) in _BEFORE_PARAMETERS:
             return "", index
@@ -245,7 +244,7 @@ class Expressions:
     # Operands.
 
     def _operand(self, index: int, end: int) -> Node | None:
-        """A primary expression with its signs, casts and subscripts."""
+        """Parse a primary expression with its signs, casts and subscripts."""
         first = index
         while index < end and self.words[index] in ("+", "-"):
             index += 1
@@ -290,7 +289,7 @@ class Expressions:
         return self._typed_literal(index) or self._node("NAME", index, last, [])
 
     def _typed_literal(self, index: int) -> Node | None:
-        """Such as `date '2026-01-01'` and `interval '1' day`."""
+        """Parse a literal such as `date '2026-01-01'` or `interval '1' day`."""
         at = behind_type(self.lexemes, index)
         if (
             at >= len(self.words)
@@ -311,7 +310,7 @@ class Expressions:
         return self._node(operator, first, self._groups[opening][0] + 1, items, others=others)
 
     def _items(self, opening: int) -> tuple[list[Node], list[Node]]:
-        """The comma-separated items in brackets; or, if they hold a query, none and its expressions."""
+        """Return the comma-separated items in brackets. For a subquery, return no items and its expressions."""
         closing, inner = self._groups[opening]
         if self.word(opening + 1) in _QUERIES:
             return [], inner
@@ -327,7 +326,7 @@ class Expressions:
         return self._parts(arguments, [start, *commas, end]), inner[len(arguments) :]
 
     def _separators(self, opening: int, words: tuple[str, ...]) -> list[int]:
-        """The indexes of these words directly inside a group."""
+        """Return the indexes of these words directly inside a group."""
         found: list[int] = []
         index = opening + 1
         while index < self._groups[opening][0]:
@@ -336,7 +335,7 @@ class Expressions:
         return found
 
     def _parts(self, inner: list[Node], bounds: list[int]) -> list[Node]:
-        """One node for each nonempty span between two bounds."""
+        """Return one node for each nonempty span between two bounds."""
         parts: list[Node] = []
         waiting = inner[::-1]
         for before, last in pairwise(bounds):
@@ -350,7 +349,7 @@ class Expressions:
         return parts
 
     def _case(self, index: int) -> Node:
-        """Its operands are the values that it can have."""
+        """Parse a CASE expression, whose operands are its possible results."""
         closing, inner = self._groups[index]
         parts = self._parts(inner, [index, *self._separators(index, ("WHEN", "THEN", "ELSE")), closing])
         values = [part for part in parts if self.words[part.first - 1] in ("THEN", "ELSE")]
@@ -376,14 +375,14 @@ class Expressions:
 
 
 def blanked(lexeme: Lexeme) -> str:
-    """The same text for literals of one type; a word in upper case; any other lexeme as it is."""
+    """Normalize a lexeme: a literal becomes a placeholder for its type, and a word is uppercased."""
     if lexeme.kind is Kind.NUMBER:
         return number_class(lexeme.text)
     return "''" if lexeme.kind is Kind.STRING else lexeme.upper or lexeme.text
 
 
 def number_class(text: str) -> str:
-    """The same text for integers of one width, and for all other numbers."""
+    """Return a placeholder for a number: one for each integer width, and one for all other numbers."""
     return "0" * (1 + (len(text) > 9) + (len(text) > 18)) if text.isdecimal() else "0.0"
 
 

@@ -1,7 +1,7 @@
-"""Rewrites the operators of one statement.
+"""This module rewrites the operators of one statement.
 
-Promises: a statement to which no rule applies comes back as the same object: in microseconds, if its shape is known.
-Leaves to others: the rest of the dialect, which is applied to the result.
+If no rule applies, the same object is returned, within microseconds if the statement's shape is cached. The rest of the
+dialect translation is applied to the result.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from .rules import RULES, Rule
 _ADDITIONS = re.compile(
     r"@>|<@|#[->]|\?|jsonb|json_(?:each|build|agg|object_agg)|to_char|date_trunc", re.IGNORECASE
 )
-"""A text without any of these needs no rule in DuckDB's dialect."""
+"""In DuckDB's dialect, a statement that does not match this pattern needs no rule."""
 _KINDS = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
@@ -50,7 +50,7 @@ _CAST_TYPES = {
     **{name: (name, "") for name in ("INTEGER", "BIGINT", "SMALLINT", "BOOLEAN", "UUID")},
 }
 _MOST_BOUND = 5_000_000
-"""Characters that are bound for one statement: about ten seconds."""
+"""Probing binds at most this many characters per statement, which takes about ten seconds."""
 _GIVES_JSON = re.compile(r"(?:json_\w+|\w*to_json)\(\)")
 _REPEATABLE = frozenset({"()", "SIGN", "CAST", "LITERAL", "ARRAY", "+", "-", "*"})
 
@@ -62,10 +62,10 @@ def with_operators(
     types: Mapping[str, str],
     values: Mapping[str, object],
 ) -> str:
-    """The statement with DuckDB's SQL for PostgreSQL's operators. Raises errors.Error.
+    """Translate PostgreSQL's operators in a statement into DuckDB's SQL. Raises errors.Error.
 
-    translate: applies the steps that follow this one. types: DuckDB's of the parameters that have one, by number or
-    name. values: of the parameters, if the result is only for this run.
+    `translate` applies the subsequent translation steps. `types` holds the known DuckDB types of parameters, by number
+    or name. `values` holds their values if the result is used for only one run.
     """
     is_postgresql = context.dialect is Dialect.POSTGRESQL
     if not is_postgresql and _ADDITIONS.search(sql) is None:
@@ -85,7 +85,7 @@ def with_operators(
 def _find_types(
     statement: _Statement, shape: Shape, ask: Callable[[str], tuple[dict[int, str], str]]
 ) -> bool:
-    """Put the types of the pending operands into the shape; whether all were found. Raises errors.Error."""
+    """Store the pending operands' types in the shape, and return whether all were found. Raises errors.Error."""
     if statement.names.is_only_about_catalog:
         return False
     budget = _MOST_BOUND
@@ -107,7 +107,7 @@ def _find_types(
 
     while pending := statement.pending():
         is_found, objection = learn(None)
-        # If the objection is to one of the probes, not to the statement, the others must still be typed.
+        # If one probe caused the error rather than the statement itself, the other operands must still be typed.
         if not is_found and (
             (objection and objection == learn("")[1]) or not any(learn(key)[0] for key in pending)
         ):
@@ -116,9 +116,9 @@ def _find_types(
 
 
 class _Statement:
-    """Translates a statement with the types that its shape has so far.
+    """This class translates a statement using the types that its shape has so far.
 
-    probed: the keys of the operands in the probes of the last pass. has_rules: a rule was applied.
+    `probed` lists the keys of the operands probed in the last pass. `has_rules` is set once a rule has been applied.
     """
 
     def __init__(
@@ -157,16 +157,16 @@ class _Statement:
         self.has_rules = False
 
     def pending(self) -> list[str]:
-        """The keys of the operands whose types are still needed."""
+        """Return the keys of the operands whose types are still needed."""
         self._written = self._rewritten(None, with_nulls=False)
         return list(dict.fromkeys(self.probed))
 
     def probing(self, only: str | None) -> str:
-        """The text to bind. only: the key of the one operand that is probed; None for all that are pending."""
+        """Return the text to bind. It probes the operand with the key `only`, or all pending ones for None."""
         return self._rewritten(only, with_nulls=True)
 
     def text(self) -> str:
-        """The translation, in which operands without a type are UNKNOWN."""
+        """Return the translation, treating operands without a type as UNKNOWN."""
         return self._rewritten("", with_nulls=False) if self.probed or self._with_nulls else self._written
 
     def _rewritten(self, only: str | None, *, with_nulls: bool) -> str:
@@ -178,7 +178,7 @@ class _Statement:
         return self._spliced(0, len(sql), self._expressions.roots, {}) if self._changed else sql
 
     def _spliced(self, start: int, end: int, children: Iterable[Node], others: Mapping[Node, Operand]) -> str:
-        """A part of the user's text with the translations of the expressions in it."""
+        """Return a span of the user's text with its expressions translated."""
         sql, pieces = self._expressions.sql, []
         for child in children:
             first, last = self._expressions.span(child)
@@ -211,14 +211,14 @@ class _Statement:
         return result
 
     def _is_macro(self, operator: str) -> bool:
-        """A user's macro replaces a function that DuckDB lacks."""
+        """Return whether a user's macro defines the function, which takes precedence over the rules."""
         return operator.endswith("()") and self._has_macro(operator.removesuffix("()"))
 
     def _as_grouped(self, node: Node, value: Operand) -> Operand:
-        """A JSON value that may be grouped by must have one translation, which DuckDB can match wherever it stands."""
+        """Give a JSON value that may be a grouping key one translation, which DuckDB can match everywhere."""
         spellings = self._spellings.get(self._unqualified(node), [])
         if len(set(spellings)) > 1:
-            return unspelled(value)  # DuckDB resolves no names in a call with a lambda before it compares.
+            return unspelled(value)  # DuckDB compares calls with lambdas without resolving their names.
         return replace(value, extraction=None) if len(spellings) > 1 else value
 
     def _unqualified(self, node: Node) -> tuple[str, ...]:
@@ -231,7 +231,7 @@ class _Statement:
         return tuple(expressions.lexemes[at].identifier.lower() for at in kept)
 
     def _as_written(self, node: Node, operands: tuple[Operand, ...]) -> Operand:
-        """The expression without a rule, with what its text says about its type."""
+        """Return the expression without applying a rule, typed as far as its text allows."""
         if node.operator == "VALUE":
             return self._value(node)
         text = self._with_operands(node, ())
@@ -335,7 +335,7 @@ class _Statement:
         return tuple(self._expressions.words[node.first : node.last])
 
     def _key(self, node: Node) -> str:
-        """What is the same for operands of one type: the query block, and the text without its literals."""
+        """Return the cache key for an operand's type: its query block, and its text without literals."""
         while node.operator == "()":
             node = node.operands[0]
         shape = (self._shape_at(index) for index in range(node.first, node.last))

@@ -1,4 +1,4 @@
-"""Which rule translates an operator or function, by its name and the types of its operands."""
+"""This module selects the rule for an operator or function, by its name and operand types."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from .parser import COMPARISONS
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """rewrite: applies to a call for which `when` holds, and of which an operand belongs to one of the `families`.
+    """A rule applies `rewrite` to a call that satisfies `when` and has an operand in one of `families`.
 
-    `when` does not see the types of operands. Without families the rule applies whatever they are, and it gets them
-    only if it `needs_types`. is_addition: DuckDB's dialect has no such operator, so it applies there too.
+    `when` runs before operand types are probed. A rule without families applies to all types, and gets them only if it
+    `needs_types`. `is_addition` marks an operator that DuckDB lacks, whose rule also applies in DuckDB's dialect.
     """
 
     operators: Iterable[str]
@@ -29,7 +29,7 @@ class Rule:
 
 
 def _compare_rows(call: Call) -> str:
-    """Pair by pair: the first that differs or has a NULL decides. DuckDB sorts a NULL as the greatest value."""
+    """Compare rows pairwise: the first pair that differs or has a NULL decides. DuckDB treats NULL as greatest."""
     count = len(call.operands) // 2
     operands = list(call.operands)
     for index in range(count):
@@ -48,9 +48,9 @@ def _compare_rows(call: Call) -> str:
 
 
 def _cast_extracted(call: Call) -> Operand | str | None:
-    """A number, date or the like out of a JSON document does not depend on its spelling there."""
+    """Skip the formatting of an extracted JSON value that is cast to a number, date or the like."""
     if call.detail == "JSONB" and call.operands[0].declared == "jsonb":
-        return call.operands[0]  # The cast changes nothing, and the next operator may not need the spelling.
+        return call.operands[0]  # The cast is a no-op, and the next operator may not need formatting.
     return None if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")) else _unspelled(call)
 
 
@@ -59,7 +59,7 @@ def _unspelled(call: Call) -> str:
 
 
 def _extract_path(call: Call) -> Operand | None:
-    """`jsonb_extract_path(document, step, …)` is `#>`."""
+    """Translate `jsonb_extract_path(document, step, …)` as `#>`."""
     if len(call.operands) < 2:
         return None
     document, *steps = call.operands
@@ -69,9 +69,10 @@ def _extract_path(call: Call) -> Operand | None:
 
 
 def _beside_numeric(call: Call) -> str | None:
-    """An untyped parameter beside a numeric is one. Left open, it is described as an integer, and refuses a fraction.
+    """Cast an untyped parameter in numeric arithmetic, which would otherwise be an integer and reject fractions.
 
-    The cast adds decimals. So it is left out of queries, which would show that, and of products, which would overflow.
+    The cast adds decimals. It is therefore omitted in queries, which would show them, and in products that would
+    overflow.
     """
     if call.operator in "*/" and any((one.type or "").startswith("DECIMAL(38") for one in call.operands):
         return None
@@ -99,7 +100,7 @@ def _is_declared(name: str) -> Callable[[Call], bool]:
 
 
 def _orders_literal(call: Call) -> bool:
-    """Equality with a literal array becomes IN later, which the planner can route by."""
+    """Return whether ANY orders against an array literal. Equality later becomes IN, which can be routed."""
     is_literal = (
         len(call.operands) == 2 and call.operands[1].type == UNTYPED and not call.operands[1].has_parameter
     )
@@ -111,7 +112,7 @@ def _has_extraction(call: Call) -> bool:
 
 
 def _is_about_jsonb(call: Call) -> bool:
-    """In DuckDB's dialect JSON compares as text, unless an operand is cast to `jsonb`."""
+    """Return whether to compare as `jsonb`. In DuckDB's dialect, that requires a cast to `jsonb`."""
     is_cast = any(
         one.type == "JSON" and one.declared == "jsonb" and one.extraction is None for one in call.operands
     )
@@ -178,7 +179,7 @@ _RULES = (
     Rule(("length()", "char_length()"), texts.length, (Family.BYTEA, Family.CHAR)),
 )
 RULES: dict[str, list[Rule]] = defaultdict(list)
-"""By operator. The first that gives a result counts."""
+"""This maps each operator to its rules. The first rule that returns a result wins."""
 for _rule in _RULES:
     for _operator in _rule.operators:
         RULES[_operator].append(_rule)

@@ -1,4 +1,4 @@
-"""PostgreSQL's operators for text, `char(n)` and `bytea`, and the text that it makes of other values."""
+"""This module translates PostgreSQL's operators for text, `char(n)` and `bytea`, and its casts to text."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ _REGEX_STEPS = (
     (r"\[:upper:\]", r"\\p{Lu}"),
     (r"\[:lower:\]", r"\\p{Ll}"),
 )
-"""Substitutions that make a regular expression of PostgreSQL mean the same to RE2, whose classes are ASCII only."""
+"""These substitutions convert a PostgreSQL regular expression for RE2, whose classes are ASCII only."""
 _ANY_CHARACTER = re.compile(rf"(?>{_BRACKET}|\\.|[^.\\\[])*+[.]", re.DOTALL)
 _WORD = re.compile(r"[^-\d\[{].*", re.DOTALL)
-"""A text that is not that of a JSON number, array or object."""
+"""This matches a string that cannot be a JSON number, array or object."""
 
 
 def as_text(call: Call, operand: Operand) -> Operand:
-    """The text that PostgreSQL makes of a value."""
+    """Convert an operand to text as PostgreSQL does."""
     text = f"CAST({operand.sql} AS VARCHAR)"
     match operand.family:
         case Family.JSON:
@@ -58,7 +58,7 @@ def _float_text(text: str) -> str:
 
 
 def _interval_text(text: str) -> str:
-    """Months are `mons`, -1 takes the plural, and a positive part after a negative one has a sign."""
+    """Format an interval as PostgreSQL does: `mons`, a plural for -1, and `+` after a negative part."""
     text = substituted(f"replace({text}, 'month', 'mon')", "(-1 [a-z]+)", r"\1s")
     return substituted(text, "(-[0-9]+ [a-z]+ )([0-9])", r"\1+\2")
 
@@ -78,18 +78,18 @@ def _array_text(call: Call, array: Operand) -> str:
 
 
 def is_cast_to_text(detail: str) -> bool:
-    """Whether the type of a cast is `text`, or `varchar` without a length."""
+    """Return whether the type of a cast is `text`, or `varchar` without a length."""
     return _TEXT.fullmatch(detail) is not None
 
 
 def cast(call: Call) -> Operand | None:
-    """A cast to text."""
+    """Translate a cast to text."""
     text = as_text(call, call.operands[0])
     return None if text is call.operands[0] else text
 
 
 def concatenate(call: Call) -> Operand | str:
-    """`||` of texts, or of bytes."""
+    """Translate `||` of strings or of bytes."""
     if all(one.family is Family.BYTEA or one.is_untyped for one in call.operands):
         is_bytes = any(one.family is Family.BYTEA for one in call.operands)
         operands = [one.cast("bytea") if is_bytes and one.is_untyped else one for one in call.operands]
@@ -100,7 +100,7 @@ def concatenate(call: Call) -> Operand | str:
 
 
 def compare_padded(call: Call) -> str:
-    """Trailing blanks of a `char(n)` do not count."""
+    """Compare `char(n)` values, ignoring trailing blanks."""
     column = next(one for one in call.operands if one.family is Family.CHAR)
     is_full = all(
         one.literal is None or len(one.literal.rstrip(" ")) >= _length(column) for one in call.operands
@@ -119,7 +119,7 @@ def _length(operand: Operand) -> int:
 
 
 def compare_extracted(call: Call) -> str:
-    """Equality of a text out of a JSON document and of literals that no other spelling of a value could match."""
+    """Skip the formatting of extracted JSON text if that cannot affect its equality with the literals."""
     others = [one for one in call.operands if one.extraction is None]
     if others and all(_WORD.fullmatch(one.literal or "") for one in others):
         return call.with_operands([json_operators.unspelled(one) for one in call.operands])
@@ -127,7 +127,7 @@ def compare_extracted(call: Call) -> str:
 
 
 def match(call: Call) -> str:
-    """LIKE, `~` and their variants. A `char(n)` is matched with its padding."""
+    """Translate LIKE, `~` and their variants. A `char(n)` is matched with its padding."""
     text, pattern = call.operands
     if text.family is Family.CHAR and _length(text):
         text = text.written(f"rpad({text.sql}, {_length(text)}, ' ')")
@@ -135,7 +135,7 @@ def match(call: Call) -> str:
 
 
 def _regex(pattern: Operand) -> Operand:
-    """In PostgreSQL `.` also matches a line break."""
+    """Convert a regular expression for RE2. In PostgreSQL `.` also matches a line break."""
     if pattern.literal is None:
         text = pattern.cast("VARCHAR").sql if pattern.is_untyped else pattern.sql
         for old, new in _REGEX_STEPS:
@@ -149,7 +149,7 @@ def _regex(pattern: Operand) -> Operand:
 
 
 def length(call: Call) -> str | None:
-    """`length` of `bytea` and of `char(n)`."""
+    """Translate `length` of `bytea` and of `char(n)`."""
     if len(call.operands) != 1:
         return None
     (value,) = call.operands
