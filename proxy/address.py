@@ -1,7 +1,4 @@
-"""Addresses as options and files give them.
-
-A module of its own, since who reads them may need nothing else of a server.
-"""
+"""This module parses the addresses in options and files. It is separate so that callers need not import the server."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ from duckraft.engine.lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where to listen: a host and a port (0: any that is free), or the path of a unix socket."""
+    """An `Address` is a host and port (0 for any free port), or the path of a Unix socket."""
 
     host: str = ""
     port: int = 0
@@ -19,7 +16,7 @@ class Address:
 
     @classmethod
     def parse(cls, text: str) -> Address:
-        """`HOST:PORT`, `[::1]:PORT`, `:PORT` (loopback) or `unix:PATH`. Raises ProgrammingError."""
+        """Parse `HOST:PORT`, `[::1]:PORT`, `:PORT` (loopback) or `unix:PATH`. Raises ProgrammingError."""
         if text.startswith("unix:"):
             return cls(path=text[5:])
         host, colon, port = text.rpartition(":")

@@ -1,11 +1,13 @@
-"""Who a client is: the server's side of SCRAM-SHA-256 (RFC 5802, RFC 7677), with channel binding (RFC 5929).
+"""This module implements the server side of SCRAM-SHA-256 (RFC 5802, RFC 7677) with channel binding (RFC 5929).
 
-Written on the standard library: scramp, which our own client uses, takes no empty name in the first message, and libpq
-sends none other, since the name is in the start-up message already.
-Promises: no socket; the password is never seen, and what is kept of it cannot be used to log in; a wrong password, an
-unknown user and a user without a password get the same answers, after the same computations.
-Leaves to others: how the messages are carried (`postgres`, `lines`), who has which verifier (`engine/access`), what
-happens to somebody who fails often.
+It uses the standard library because scramp, which our client uses, rejects an empty user name in the first message.
+libpq always sends an empty one, since the name is already in the startup message.
+
+A SCRAM exchange never reveals the password, and a stored verifier cannot be used to log in. A wrong password, an
+unknown user and a user without a password get the same responses, after the same computations.
+
+`postgres` and `lines` transport the messages, `engine/access` stores the verifiers, and `rate_limit.py` throttles
+repeated failures.
 """
 
 from __future__ import annotations
@@ -24,7 +26,7 @@ from duckraft.engine.errors import NotSupportedError, OperationalError
 
 SCRAM = "SCRAM-SHA-256"
 SCRAM_PLUS = "SCRAM-SHA-256-PLUS"
-"""Bound to the channel: it fails where somebody in the middle decrypts and encrypts again."""
+"""This mechanism uses channel binding, so it fails if a man in the middle re-encrypts the connection."""
 
 _BINDING = b"tls-server-end-point"
 _NONCE_BYTES = 18
@@ -40,11 +42,11 @@ _CLIENT_FINAL = re.compile(
 
 
 class Authentication:
-    """Checks log-ins for one server.
+    """An `Authentication` verifies logins for one server.
 
-    lookup: the verifier of a user, None for whom there is none. secret: what the verifiers that are made up for unknown
-    users depend on; while it stays the same, so do they, like those of real users. certificate_hash: of the server's
-    certificate, as `certificate_hash` tells it; None if there is none.
+    `lookup` returns a user's verifier, or None. Mock verifiers for unknown users are derived from `secret`, so they are
+    as stable as real ones while it is unchanged. `certificate_hash` is the server certificate's channel binding hash,
+    or None.
     """
 
     def __init__(
@@ -55,7 +57,7 @@ class Authentication:
         self.certificate_hash = certificate_hash
 
     def exchange(self, user: str, *, is_encrypted: bool = False) -> Exchange:
-        """Begin the log-in of a user, over a connection that may be encrypted."""
+        """Begin a SCRAM exchange for a user. Channel binding is offered only on an encrypted connection."""
         found = self._lookup(user)
         made_up = self._made_up(user)
         return Exchange(
@@ -66,7 +68,7 @@ class Authentication:
         )
 
     def check(self, user: str, password: str) -> None:
-        """Check a password that the client sends as it is. Raises OperationalError."""
+        """Check a cleartext password. Raises OperationalError."""
         found = self._lookup(user)
         made_up = self._made_up(user)
         is_right = (made_up if found is None else found).accepts(password)
@@ -74,7 +76,7 @@ class Authentication:
             raise _failed(user)
 
     def _made_up(self, user: str) -> Verifier:
-        """A verifier that no password has, always the same for the same name."""
+        """Return a mock verifier that matches no password, and is always the same for a given name."""
         salt, stored_key, server_key = (
             hmac.digest(self._secret, f"{part} {user}".encode(errors="surrogatepass"), "sha256")
             for part in ("salt", "stored key", "server key")
@@ -83,7 +85,7 @@ class Authentication:
 
 
 class Exchange:
-    """One log-in: the client's first message is answered by `first`, its last by `final`."""
+    """An `Exchange` is one SCRAM login. `first` answers the client's first message, and `final` its last."""
 
     def __init__(
         self, user: str, verifier: Verifier, *, is_known: bool, certificate_hash: bytes | None
@@ -98,13 +100,13 @@ class Exchange:
 
     @property
     def mechanisms(self) -> tuple[str, ...]:
-        """What the client may choose from, the best first."""
+        """Return the SASL mechanisms to offer, strongest first."""
         return (SCRAM,) if self._certificate_hash is None else (SCRAM_PLUS, SCRAM)
 
     def first(self, mechanism: str, data: bytes) -> bytes:
-        """What to send back for the client's first message. Raises OperationalError, NotSupportedError.
+        """Return the response to the client's first message. Raises OperationalError or NotSupportedError.
 
-        The name in the message is not looked at: the user is the one that the exchange was begun for.
+        The user name in the message is ignored in favor of the one that the exchange was created for.
         """
         found = _CLIENT_FIRST.fullmatch(data)
         if mechanism not in self.mechanisms:
@@ -120,9 +122,9 @@ class Exchange:
         return answer
 
     def final(self, data: bytes) -> bytes:
-        """What to send back for the client's last message, which proves that it knows the password.
+        """Verify the proof in the client's final message, and return the server's signature.
 
-        Raises OperationalError 28P01 if it does not, 08P01 if the message does not fit the first.
+        Raises OperationalError: 28P01 for a wrong password, 08P01 if the message does not match the first.
         """
         found = _CLIENT_FINAL.fullmatch(data)
         if found is None or not self._said:
@@ -149,7 +151,7 @@ class Exchange:
         return b"v=" + b64encode(server_signature)
 
     def _binding(self, mechanism: str, header: bytes, flag: bytes, kind: bytes | None) -> bytes:
-        """What the client must repeat in its last message: how it has seen the channel."""
+        """Return the channel binding data that the client must send in its final message."""
         if mechanism == SCRAM_PLUS:
             if kind != _BINDING or self._certificate_hash is None:
                 raise _violation("only the channel binding type tls-server-end-point is supported")
@@ -157,15 +159,15 @@ class Exchange:
         if kind is not None:
             raise _violation("channel binding requires the SCRAM-SHA-256-PLUS mechanism")
         if flag == b"y" and self._certificate_hash is not None:
-            # The client can bind and believes that the server cannot: somebody has changed what was offered.
+            # The client supports binding but believes that the server does not, so the offer was tampered with.
             raise OperationalError("SCRAM channel binding negotiation error", sqlstate="28000")
         return header
 
 
 def certificate_hash(certificate: Path) -> bytes | None:
-    """The hash of the first certificate in a PEM file, that channels are bound to (RFC 5929).
+    """Return the channel binding hash (RFC 5929) of the first certificate in a PEM file.
 
-    None if the RFC defines none, as for Ed25519: then there is no channel binding.
+    Return None if the RFC defines no hash, as for Ed25519. Channel binding is then unavailable.
     """
     from asn1crypto.x509 import Certificate
 

@@ -1,12 +1,12 @@
-"""One client's socket, whatever it speaks: bytes in, messages to a worker, bytes out.
+"""This module handles one client's socket for any protocol: it reads bytes, queues messages and sends replies.
 
-The event loop moves bytes, and runs what needs only short waits (`scheduler.py`). Other messages are handled by a
-worker thread, which is taken when the first comes and given back when none is left. A worker of a client that is not
-encrypted reads and writes the socket itself for as long as more keeps coming (`direct.py`).
-Promises: messages are handled in order, by one thread at a time; a client that sends faster than it is served, or reads
-slower, is slowed down, in bounded memory; when the client is gone its statement is cancelled and its session closed.
-Leaves to others: what the bytes mean (the protocols' subclasses, as `speaking.py` asks), how many clients there may be
-(`server.py`).
+The event loop moves bytes, and runs work that needs only short waits (`scheduler.py`). Other messages go to a worker
+thread, which is held until the inbox is empty. On an unencrypted connection, the worker uses the socket directly while
+messages keep arriving (`direct.py`).
+
+Messages are handled in order, by one thread at a time. Backpressure bounds the memory used for a client that sends too
+fast or reads too slowly. When a client disconnects, its statement is canceled and its session closed. Subclasses
+implement the protocols (`speaking.py`), and `server.py` limits the number of clients.
 """
 
 from __future__ import annotations
@@ -36,30 +36,30 @@ if TYPE_CHECKING:
 
 _LOOK_FOR_LOSS_S = 0.1
 _LONG_S = 0.5
-"""A worker that has not read for so long is busy: the loop watches the socket meanwhile."""
+"""If a worker has not read the socket for this long, the event loop takes the socket back."""
 
 _LAST_WORDS_S = 5.0
-"""So long a client may take to read why its connection ends."""
+"""A client has this long to read the error that ends its connection."""
 
 _GATHERED_BYTES = 1 << 16
-"""From this size on, what is to be sent does not wait for `flush`."""
+"""Buffered output of this size is sent without waiting for `flush`."""
 _UNJOINED_BYTES = 2 * _GATHERED_BYTES
 """From this size on, pieces go to the event loop as they are: joining them costs more than a vectored write."""
 
 
 class ConnectionLost(Exception):  # noqa: N818  (not an error of ours)
-    """The client is gone, or has to go."""
+    """The client has disconnected, or must be disconnected."""
 
 
 class Connection(asyncio.Protocol, Speaking[M]):
-    """The base of each protocol's connections. `server` makes them, and the event loop calls them.
+    """This is the base class of each protocol's connections. `server` creates them, and the event loop calls them.
 
-    has_place: whether it has one of the places, of which the server has so many.
+    `has_place` is true while the connection occupies one of the server's connection slots.
     """
 
     has_place = False
     is_heard = False
-    """Whether the client has sent anything."""
+    """This is true once the client has sent any data."""
 
     def __init__(self, server: Server) -> None:
         self.server = server
@@ -67,7 +67,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.listening = Listening(self.protocol, Address())
         self.last_used_at = time.monotonic()
         self.is_local = False
-        """Whether it came over a unix socket."""
+        """This is true for a Unix socket."""
         self.is_encrypted = False
         self._upgrade: asyncio.Task[bool] | None = None
         self.transport: asyncio.Transport | None = None
@@ -76,22 +76,22 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._changed = threading.Condition()
         self._working = False
         self.lost = False
-        """Whether the client is gone, or has to go."""
+        """This is true once the client has disconnected, or must be disconnected."""
         self._is_gone = False
-        """Whether the loop has told so. `lost` may come first."""
+        """This is true once the event loop has reported the disconnect. `lost` may be set earlier."""
         self._is_logged_in = False
         self._retiring = False
         self._is_cancelled = False
-        """Whether somebody wanted that since the last statement began to wait for RESUME."""
+        """This is true if a cancel arrived since the last statement began to wait for RESUME."""
         self._received_bytes = 0
-        """Since the inbox was empty."""
+        """This counts the bytes received since the inbox was last empty."""
         self._is_full = False
-        """Whether reading waits until the inbox has room."""
+        """This is true while reading is paused because the inbox is full."""
         self._direct: DirectSocket | None = None
         self._is_owned = False
-        """Whether the worker reads the socket, not the loop."""
+        """This is true while the worker, instead of the event loop, is responsible for reading the socket."""
         self._is_reading = False
-        """Whether it does at this moment."""
+        """This is true while the worker is in a direct read."""
         self._owned_at = 0.0
         self._was_answered_at_once = False
         self._writable = True
@@ -99,13 +99,13 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._gathered_bytes = 0
         self._handed_bytes = 0
         self._timer: asyncio.TimerHandle | None = None
-        """Ends the connection if the client does not log in, or does not read why it ends."""
+        """This timer ends the connection if the client does not log in, or does not read its final error."""
 
-    # What a protocol may use.
+    # Methods for the protocols.
 
     @property
     def session(self) -> Session:
-        """The client's session, made when it is first needed."""
+        """Return the client's session, creating it on first use."""
         if self._session is None:
             self._session = self.served.session(self.client())
             self._session.begin_with(self.initial_settings())
@@ -113,33 +113,33 @@ class Connection(asyncio.Protocol, Speaking[M]):
 
     @property
     def has_session(self) -> bool:
-        """Whether a session was made."""
+        """Return whether the session has been created."""
         return self._session is not None
 
     @property
     def session_name(self) -> str | None:
-        """The name of the session, if one was made."""
+        """Return the session's name, or None if there is no session yet."""
         return None if self._session is None else self._session.name
 
     def hang_up(self) -> None:
-        """End the connection because an admin wants it. Any thread may call it."""
+        """Terminate the connection at an administrator's request. Any thread may call this."""
         error = OperationalError("terminating connection due to administrator command", sqlstate="57P01")
         self.server.loop.call_soon_threadsafe(self._end, error)
 
     def hang_up_if_lost(self) -> None:
-        """End the connection if its user was dropped, or may log in no more. In the event loop."""
+        """Terminate the connection if its user was dropped or may no longer log in. Runs in the event loop."""
         if self._is_logged_in and self.server.database.gateway.access.is_lost(self.client()):
             self._end(OperationalError(LOST, sqlstate="57P01"))
 
     def _let_in(self) -> None:
         self._stop_timer()
         self._is_logged_in = True
-        self.hang_up_if_lost()  # It may have been dropped while it proved who it is.
+        self.hang_up_if_lost()  # The user may have been dropped during authentication.
 
     def wait_while_paused(self) -> None:
-        """Wait here for RESUME, before a statement begins that belongs to no transaction. In a worker.
+        """Block the worker until RESUME, before a statement that is outside a transaction.
 
-        Raises ConnectionLost, and QueryCanceledError if it shall not run any more.
+        Raises ConnectionLost, or QueryCanceledError if the statement is canceled.
         """
         self._is_cancelled = False
         while not self.server.may_run.wait(_LOOK_FOR_LOSS_S):
@@ -149,13 +149,13 @@ class Connection(asyncio.Protocol, Speaking[M]):
                 raise QueryCanceledError("canceling statement due to user request")
 
     def logged_in(self) -> None:
-        """The client is who it says: the time for that is no longer limited."""
+        """Mark the client as authenticated, which stops the login timeout."""
         self.server.loop.call_soon_threadsafe(self._let_in)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """Send bytes, with the next `flush` at the latest. A worker waits here for a client that reads slowly.
+        """Send bytes, at the latest with the next `flush`. A worker blocks here if the client reads slowly.
 
-        more: follows `data` with nothing in between, and must not be changed afterwards. Raises ConnectionLost.
+        `more` directly follows `data`, and must not be modified afterwards. Raises ConnectionLost.
         """
         self._gathered += (data, *more)
         self._gathered_bytes += len(data) + (sum(map(len, more)) if more else 0)
@@ -163,7 +163,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self.flush()
 
     def flush(self) -> None:
-        """Send what was gathered. Raises ConnectionLost."""
+        """Send the buffered output. Raises ConnectionLost."""
         if not self._gathered:
             return
         pieces, size = self._gathered, self._gathered_bytes
@@ -176,7 +176,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self._hand_to_loop([data], len(data))
 
     def _hand_to_loop(self, pieces: list[Piece], size: int) -> None:
-        """Have the event loop send these, once the client has read enough. Raises ConnectionLost."""
+        """Pass output to the event loop, once the client has read enough. Raises ConnectionLost."""
         with self._changed:
             while self._handed_bytes > self.server.limits.unsent_bytes or not self._writable:
                 if self.lost:
@@ -188,7 +188,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.server.loop.call_soon_threadsafe(self._write_handed, pieces, size)
 
     def receive(self) -> M:
-        """The next message, for a worker that handles one with more behind it. Raises ConnectionLost, errors.Error."""
+        """Wait in a worker for the next message of an exchange. Raises ConnectionLost or errors.Error."""
         self.flush()
         while self._is_owned and not self._inbox:
             self._read_directly()
@@ -204,31 +204,31 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return message
 
     def peek(self, ahead: int = 0) -> M | None:
-        """The message that comes next, or one so many behind it, if it has come already; it stays there."""
+        """Return the queued message at index `ahead` without removing it, or None if it has not arrived."""
         with self._changed:
             found = self._inbox[ahead] if ahead < len(self._inbox) else None
         return None if isinstance(found, Fatal) else found
 
     def close(self) -> None:
-        """End the connection when what was sent is on its way. Any thread may call it."""
+        """Close the connection after writing the output already flushed. Any thread may call this."""
         if threading.get_ident() == self.server.thread:
             self._close()
         else:
             self.server.loop.call_soon_threadsafe(self._close)
 
     def abort(self) -> None:
-        """End the connection now; what the client has not read is lost. In the event loop."""
+        """Close the connection immediately, discarding unsent output. Runs in the event loop."""
         if self.transport is not None:
             self.transport.abort()
 
     def cancel(self, why: QueryCanceledError | None = None) -> None:
-        """Stop the statement that runs or waits for RESUME, if one does. Any thread may call it."""
+        """Cancel the statement that is running or waiting for RESUME, if any. Any thread may call this."""
         self._is_cancelled = True
         if self._session is not None:
             self._session.cancel(why)
 
     def retire(self) -> None:
-        """The server stops: end the connection as soon as nothing of the client's is under way. In the event loop."""
+        """Close the connection for shutdown as soon as it has no work in progress. Runs in the event loop."""
         with self._changed:
             self._retiring = True
             starts, self._working = not self._working, True
@@ -237,37 +237,37 @@ class Connection(asyncio.Protocol, Speaking[M]):
 
     @property
     def is_idle(self) -> bool:
-        """Whether all that has come was handled; for whoever parses what comes next."""
+        """Return whether all received messages have been handled. Parsers use this."""
         return (not self._working or self._is_reading) and not self._inbox
 
     @property
     def is_busy(self) -> bool:
-        """Whether a worker handles something of this client's."""
+        """Return whether a worker or task is serving this client."""
         return self._working
 
     @property
     def in_transaction(self) -> bool:
-        """Whether the client has begun a transaction that it has not ended."""
+        """Return whether the client has an open explicit transaction."""
         session = self._session
         return session is not None and session.context.connections.transactions.explicit is not None
 
     def make_way(self) -> None:
-        """Others want to log in, and this client does not. In the event loop."""
+        """Evict a client that has not logged in, in favor of other clients. Runs in the event loop."""
         if self.is_encrypted:
-            self.abort()  # To say so takes an answer of the client.
+            self.abort()  # An orderly TLS shutdown needs a response from the client.
         else:
             self._end(OperationalError("too many pending logins", sqlstate="53300", retryable=True))
 
     def expire(self) -> None:
-        """It was idle for too long, unless others may be using its partitions or sinks. In the event loop."""
+        """End an idle connection, unless other clients may use its partitions or sinks. Runs in the event loop."""
         if self._session is not None and self._session.context.partitions:
             return
         self._end(OperationalError("terminating connection due to idle timeout", sqlstate="57P05"))
 
-    # What the event loop calls.
+    # Callbacks of the event loop.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """asyncio: the client is there."""
+        """Register a new client with the server, and start its login timeout."""
         self.transport = cast("asyncio.Transport", transport)
         self.transport.set_write_buffer_limits(high=self.server.limits.unsent_bytes)
         peer = transport.get_extra_info("peername")
@@ -288,7 +288,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.greet()
 
     def data_received(self, data: bytes) -> None:
-        """asyncio: bytes have come."""
+        """Answer incoming bytes on the fast path, or parse and queue them for a worker."""
         self.last_used_at = time.monotonic()
         self.is_heard = True
         self.listening.received_bytes += len(data)
@@ -307,26 +307,26 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._put(self._messages(data))
 
     def eof_received(self) -> bool:
-        """asyncio: the client sends nothing more."""
+        """Handle the end of the client's input, and return whether to keep the connection open for replies."""
         if self.answers_after_eof:
-            if not self.lost:  # Else it is about to be closed, behind what is still to be sent.
+            if not self.lost:  # Otherwise it closes anyway, after the pending output.
                 self._put([Fatal(None)])
             return True
         return False
 
     def pause_writing(self) -> None:
-        """asyncio: the client reads slowly."""
+        """Block senders, because the client is reading slowly."""
         with self._changed:
             self._writable = False
 
     def resume_writing(self) -> None:
-        """asyncio: it has read again."""
+        """Unblock senders, because the client has caught up."""
         with self._changed:
             self._writable = True
             self._changed.notify_all()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
-        """asyncio: the client is gone."""
+        """Cancel the disconnected client's statement, and schedule the cleanup of its session."""
         if self._is_gone:
             return
         self._is_gone = True
@@ -344,25 +344,22 @@ class Connection(asyncio.Protocol, Speaking[M]):
 
     @property
     def is_private(self) -> bool:
-        """Whether nobody on the way can read what is sent."""
+        """Return whether the connection is safe from eavesdropping."""
         return self.is_encrypted or self.is_local
 
     @property
     def can_encrypt(self) -> bool:
-        """Whether the client may ask for TLS."""
+        """Return whether the client may request TLS."""
         return self.server.tls is not None and not self.is_private
 
     def accept_encryption(self, answer: bytes) -> None:
-        """Tell the client to begin with TLS. In the event loop."""
+        """Send the reply that accepts a TLS request, and start the handshake. Runs in the event loop."""
         await_handshake(self.transport)
         self._write(answer)
         self._upgrade = asyncio.ensure_future(self.encrypt())
 
     async def encrypt(self, begun: bytes = b"") -> bool:
-        """Have everything encrypted from now on; whether that has worked. Else the connection is over.
-
-        begun: as for `encrypted`.
-        """
+        """Upgrade to TLS, or end the connection and return False. `begun` has handshake bytes already read."""
         transport, context = self.transport, self.server.tls
         if transport is None or context is None:
             return False
@@ -375,7 +372,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return True
 
     def _put(self, messages: list[M | Fatal]) -> None:
-        """Have messages handled. In the event loop."""
+        """Queue messages, and start a worker if needed. Runs in the event loop."""
         if not messages:
             return
         with self._changed:
@@ -395,12 +392,12 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._pause_or_resume()
 
     def put_first(self, messages: Sequence[M]) -> None:
-        """Have a worker handle what a task of `answer_at_once` has left undone, before anything that came since."""
+        """Put messages that a task of `answer_at_once` left unhandled at the front of the inbox."""
         with self._changed:
             self._inbox.extendleft(reversed(messages))
 
     def _after_task(self) -> None:
-        """Send what a task has answered, and go on with what has happened meanwhile. In the event loop."""
+        """Send a finished task's reply, and handle what arrived meanwhile. Runs in the event loop."""
         self.flush()
         if self._inbox or self.lost or self._retiring:
             self.server.workers.start(self._work)
@@ -411,7 +408,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.server.workers.start(partial(self._work, rest))
 
     def _own(self) -> None:
-        """Let the worker that begins read the socket. In the event loop."""
+        """Give the socket to the worker that is about to start, if possible. Runs in the event loop."""
         transport = self.transport
         if not self.reads_directly or self.is_encrypted or transport is None or transport.is_closing():
             return
@@ -420,7 +417,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._is_owned, self._owned_at = True, time.monotonic()
 
     def watch(self) -> None:
-        """Take the socket back from a worker that is busy for long, so that a leaving client is seen. In the loop."""
+        """Take the socket back from a long-running worker, to detect disconnects. Runs in the event loop."""
         with self._changed:
             if not self._is_owned or self._is_reading or time.monotonic() - self._owned_at < _LONG_S:
                 return
@@ -428,7 +425,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._pause_or_resume()
 
     def _pause_or_resume(self) -> None:
-        """Read or do not, as it is due. In the event loop."""
+        """Pause or resume the transport's reading to match the current state. Runs in the event loop."""
         transport = self.transport
         if transport is None or transport.is_closing():
             return
@@ -437,7 +434,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             transport.resume_reading() if wanted else transport.pause_reading()
 
     def _read_directly(self) -> bool:
-        """Wait a moment for more from the client. False if nothing is left for this worker. Raises ConnectionLost."""
+        """Wait briefly for input, and return False if the worker has nothing left to do. Raises ConnectionLost."""
         with self._changed:
             if not self._is_owned or self._inbox:
                 return True
@@ -464,7 +461,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return data is not None and answer is None
 
     def _give_back(self) -> bool:
-        """Let the loop read again, and end this worker's turn, unless something has come. Whether it has ended."""
+        """Release the worker and return the socket to the event loop. Return False if there is more work."""
         with self._changed:
             if self._inbox or self.lost or (self._retiring and not self.is_under_way()):
                 return False
@@ -476,7 +473,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return True
 
     def _write_directly(self, data: bytes) -> bytes:
-        """Send what can be sent at once; what is left of it. In a worker. Raises ConnectionLost."""
+        """Write from a worker without blocking, and return the unsent bytes. Raises ConnectionLost."""
         direct, transport = self._direct, self.transport
         if not self._is_owned or direct is None or transport is None or self._handed_bytes:
             return data
@@ -490,7 +487,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return data[written:]
 
     def _work(self, first: Callable[[], None] = lambda: None) -> None:
-        """Handle what is in the inbox. In a worker."""
+        """Handle the messages in the inbox. Runs in a worker."""
         try:
             first()
             while (message := self._take()) is not None:
@@ -514,7 +511,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.close()
 
     def _take(self) -> M | Fatal | None:
-        """The next message; None if there is none, and then this worker is through."""
+        """Return the next message, or None if this worker is done."""
         while True:
             with self._changed:
                 if self.lost:
@@ -532,14 +529,14 @@ class Connection(asyncio.Protocol, Speaking[M]):
         return message
 
     def _leave(self, error: Error | None) -> NoReturn:
-        """Say why, and end the connection. In a worker."""
+        """Send the final error, if any, and end the connection. Runs in a worker."""
         if error is not None:
             self.refuse(error)
         self.flush()
         raise ConnectionLost
 
     def _end(self, error: Error) -> None:
-        """Say why, and end the connection. In the event loop."""
+        """Send the final error, and end the connection. Runs in the event loop."""
         self._stop_timer()
         self._timer = self.server.loop.call_later(_LAST_WORDS_S, self.abort)
         if self._working:
@@ -555,7 +552,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self._close()
 
     def _bury(self) -> None:
-        """The client is gone: so goes its session. In a worker."""
+        """Close the session and other resources of a disconnected client. Runs in a worker."""
         session = self._session
         if self._direct is not None:
             self._direct.close()
@@ -564,7 +561,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             session.close()
 
     def _resume_reading_later(self) -> None:
-        """A message was taken: read again if there is room."""
+        """Resume reading if the inbox has enough space after a message was removed."""
         if not self._inbox:
             self._received_bytes = 0
         if not self._is_full:

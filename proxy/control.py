@@ -1,4 +1,4 @@
-"""The server as its database's admin statements see it (`ServerControl`)."""
+"""This module implements `ServerControl`, through which admin statements control the server."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ if TYPE_CHECKING:
 
 
 class Control:
-    """What PAUSE, RESUME, RELOAD, SHUTDOWN and SHOW of a server do. Any thread may call it.
+    """A `Control` runs PAUSE, RESUME, RELOAD, SHUTDOWN and the server's SHOW statements, on any thread.
 
-    reload: reads the files of the server's options again; raises errors.Error.
+    `reload` rereads the files named in the server's options, and raises errors.Error.
     """
 
     def __init__(self, server: Server, reload: Callable[[], None]) -> None:
@@ -24,18 +24,18 @@ class Control:
 
     @property
     def state(self) -> str:
-        """`running`, `paused` or `stopping`."""
+        """Return `running`, `paused` or `stopping`."""
         if self._server.is_stopping:
             return "stopping"
         return "running" if self._server.may_run.is_set() else "paused"
 
     @property
     def started_at(self) -> float:
-        """In seconds since 1970."""
+        """Return the server's start as a Unix time."""
         return self._server.started_at
 
     def listeners(self) -> Sequence[Listener]:
-        """Where clients connect."""
+        """Return the address and statistics of each listener."""
         server = self._server
         connections = list(server.connections)
         return [
@@ -55,13 +55,13 @@ class Control:
         ]
 
     def pools(self) -> Sequence[Pool]:
-        """The threads that run statements. None waits for a thread: there is one for each that needs it."""
+        """Return the statistics of the worker pool. Nothing queues, since threads are started on demand."""
         workers = self._server.workers
         threads, idle = workers.count, workers.idle
         return [Pool("statements", threads, max(threads - idle, 0), 0, self._server.limits.connections)]
 
     def pause(self) -> None:
-        """Statements that come from now on wait."""
+        """Make new statements wait until `resume`."""
         self._server.may_run.clear()
 
     def resume(self) -> None:
@@ -69,16 +69,16 @@ class Control:
         self._server.may_run.set()
 
     def reload(self) -> None:
-        """Read the certificates again. Raises errors.Error; the old ones stay then."""
+        """Reload the certificates. Raises errors.Error, in which case the old ones stay in use."""
         self._reload()
 
     def shutdown(self, *, wait_for_clients: bool) -> None:
-        """Stop the server. wait_for_clients: until all have left."""
+        """Stop the server. With `wait_for_clients`, first wait until all clients have disconnected."""
         ask = partial(self._server.ask_to_stop, wait_for_clients=wait_for_clients)
         self._server.loop.call_soon_threadsafe(ask)
 
     def disconnect(self, session: str) -> bool:
-        """Hang up on the client of a session. False if none has it."""
+        """Disconnect the client of a session. Return False if no connection has that session."""
         for connection in list(self._server.connections):
             if connection.session_name == session:
                 connection.hang_up()
@@ -87,7 +87,7 @@ class Control:
 
 
 def _tls(server: Server, listening: Listening) -> str:
-    """Whether those that come there can encrypt, or must. With a certificate, HTTP is HTTPS."""
+    """Return whether TLS is `off`, `offered` or `required` on a listener. With a certificate, HTTP is HTTPS."""
     if server.tls is None or listening.address.path:
         return "off"
     return "required" if server.requires_tls or listening.protocol == "http" else "offered"

@@ -1,8 +1,8 @@
-"""Connections that have not shown yet who they are: one of them makes way where there are too many.
+"""This module tracks unauthenticated connections, and chooses which to evict when there are too many.
 
-Promises: it is one of the address that has the most, and there the one that has come first, so that whoever opens many
-and says nothing pushes out its own, and keeps nobody else out.
-Leaves to others: how many are too many, and ending them (`server.py`, `http/connection.py`).
+The victim is the oldest connection from the address that has the most. A client that opens many silent connections
+therefore evicts its own, and locks no other client out. `server.py` and `http/connection.py` set the limit and close
+the victims.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Crowd(Generic[T]):
-    """Not safe for threads."""
+    """This set groups connections by client address. It is not thread-safe."""
 
     def __init__(self) -> None:
         self._places: dict[T, str] = {}
@@ -26,12 +26,12 @@ class Crowd(Generic[T]):
         return len(self._places)
 
     def join(self, one: T, address: str) -> None:
-        """A connection has come. address: `HOST:PORT`; empty for a unix socket."""
+        """Add a connection. `address` is `HOST:PORT`, or empty for a Unix socket."""
         self._places[one] = customer(address)
         self._by_customer.setdefault(self._places[one], {})[one] = None
 
     def leave(self, one: T) -> None:
-        """It is gone, or no stranger any more. One that is not there may leave, too."""
+        """Remove a connection that has closed or authenticated, if it is in the set."""
         place = self._places.pop(one, None)
         if place is not None:
             del self._by_customer[place][one]
@@ -39,7 +39,7 @@ class Crowd(Generic[T]):
                 del self._by_customer[place]
 
     def next_to_go(self, may_go: Callable[[T], bool] = lambda _: True) -> T | None:
-        """Which one makes way; None if none may."""
+        """Return the connection to evict, or None if `may_go` allows none."""
         largest = max(self._by_customer.values(), key=len, default={})
         found = next(filter(may_go, largest), None)
         return next(filter(may_go, self._places), None) if found is None else found

@@ -1,11 +1,13 @@
-"""The databases of a server: the main one, and those that CREATE DATABASE has made beside it.
+"""This module manages a server's databases: the main one, and the additional ones from CREATE DATABASE.
 
-Each is a whole database, with a DuckDB, a catalog and files of its own in `databases/NAME` of the main one's directory;
-those of a main one in memory are in memory. One is opened when it is first needed.
-Promises: no statement in one reaches a table of another. After a crash a database is there whole or not at all: it is
-made, and removed, under another name. None is closed under a client.
-Leaves to others: who may make and drop one (`duckraft.engine.commands.databases`), the roles that all share
-(`duckraft.engine.gateway.services.access_control`).
+Each additional database has its own DuckDB instance, catalog and files, in `databases/NAME` under the main directory.
+If the main database is in memory, so are the others. A database is opened on first use.
+
+No statement can reach another database's tables. Creating and dropping are atomic across crashes, because they work
+under a temporary name. A database is never closed while a client uses it.
+
+`duckraft.engine.commands.databases` checks the privileges, and `duckraft.engine.gateway.services.access_control`
+manages the shared roles.
 """
 
 from __future__ import annotations
@@ -33,21 +35,21 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.serve")
 
 NAMES_OF_MAIN = (MAIN, "postgres", console.DATABASE)
-"""Its own, the one that tools connect to first, and the one under which it takes admin statements only."""
+"""The main database answers to its own name, the default name that tools use, and the admin console's name."""
 
 DATABASES_MAX = 100
-"""Each that is open has threads and open files."""
+"""The number is limited because each open database uses threads and file descriptors."""
 LEAVING_S = 5.0
-"""So long clients may take to leave a database: one that has just closed its socket may still be here."""
+"""Clients have this long to leave a database. One that has just closed its socket may still be registered."""
 _LOOK_S = 0.01
 _ASIDE = ".aside"
-"""Behind the name of a directory that is no database yet, or none any more. Those of databases have no dot."""
+"""This suffix marks a directory that is being created or deleted. Database directories contain no dot."""
 
 
 class Databases:
-    """Safe for threads; all methods but `names` and `exists` may block.
+    """This registry is thread-safe. All methods except `names` and `exists` may block.
 
-    connections: gives those of the server.
+    `connections` returns the server's connections.
     """
 
     def __init__(
@@ -60,23 +62,23 @@ class Databases:
         directory = main.gateway.directory
         self._path = None if directory is None else directory.path / "databases"
         self._names = {name.lower(): name for name in self._found()}
-        """By folded name, as it was written. It is replaced, never changed."""
+        """This maps lowercase names to their original spelling. It is replaced, never mutated."""
         self._open: dict[str, Database] = {}
         self._lock = threading.Lock()
-        """Held while one is made, opened, entered or dropped. Clients of the main one never wait for it."""
+        """This is held to create, open, enter or drop a database. Clients of the main database never wait for it."""
 
     def names(self) -> list[str]:
-        """Of those that were made, in order."""
+        """Return the sorted names of the additional databases."""
         return sorted(self._names.values())
 
     def exists(self, name: str) -> bool:
-        """Whether a name is taken, by one that was made or by the main one."""
+        """Return whether a name belongs to the main database or an additional one."""
         return name.lower() in self._names or name.lower() in NAMES_OF_MAIN
 
     def enter(self, connection: Connection[Any], name: str, of_main: Collection[str]) -> None:
-        """Take a client that has no session yet to the database of this name. Raises errors.Error.
+        """Attach a client that has no session yet to the named database. Raises errors.Error.
 
-        of_main: the names that mean the main one to this client, unless a database was made with one of them.
+        The names in `of_main` select the main database for this client, unless an additional database has that name.
         """
         if name.lower() not in self._names:
             self.main.gateway.access.check_database(name, (*of_main, *self._names.values()))
@@ -86,7 +88,7 @@ class Databases:
             connection.served = self._opened(name)
 
     def create(self, name: str, owner: str, template: str | None, permit: Permit | None) -> None:
-        """Make one, which is empty or a copy of the template. permit: asked about that. Raises errors.Error."""
+        """Create an empty database or a copy of `template`, which `permit` must allow. Raises errors.Error."""
         with self._lock:
             if self.exists(name):
                 raise ProgrammingError(f'database "{name}" already exists', sqlstate="42P04")
@@ -106,7 +108,7 @@ class Databases:
             self._sync()
 
     def drop(self, name: str, permit: Permit | None, *, force: bool) -> None:
-        """Remove one with all that it has. force: hang up on its clients. Raises errors.Error."""
+        """Drop a database and its files. `force` disconnects its clients. Raises errors.Error."""
         if name.lower() in NAMES_OF_MAIN:
             raise ProgrammingError(
                 f'cannot drop database "{name}": the server was started with it',
@@ -115,7 +117,8 @@ class Databases:
             )
         with self._lock:
             name = self._known(name)
-            if permit is not None:  # Else it need not be opened, which one that is damaged cannot be.
+            # Open it only for the privilege check, since a damaged database cannot be opened.
+            if permit is not None:
                 permit(self._opened(name).catalog.access)
             self._close(name, force=force)
             path = None if self._path is None else _directory(self._path, name)
@@ -129,7 +132,7 @@ class Databases:
                 shutil.rmtree(_aside(path), ignore_errors=True)
 
     def close(self) -> None:
-        """The server has no clients any more: close all but the main one."""
+        """Close all additional databases, once the server has no clients."""
         with self._lock:
             opened, self._open, self._names = self._open, {}, {}
         for name, served in opened.items():
@@ -139,7 +142,7 @@ class Databases:
                 log.error("could not close database %s: %s", name, error)
 
     def _found(self) -> list[str]:
-        """The names of those that have files. What a crash has left of others is removed."""
+        """Return the names of the databases on disk, and delete the temporary directories left by a crash."""
         if self._path is None or not self._path.exists():
             return []
         with _files(f'cannot read "{self._path}"'):
@@ -150,7 +153,7 @@ class Databases:
         return [unquote(one.name) for one in entries if one == _directory(self._path, unquote(one.name))]
 
     def _known(self, name: str) -> str:
-        """A name as it was written when its database was made. Raises ProgrammingError."""
+        """Return a database's name in its original spelling. Raises ProgrammingError if it does not exist."""
         known = self._names.get(name.lower())
         if known is None:
             raise ProgrammingError(f'database "{name}" does not exist', sqlstate="3D000")
@@ -189,7 +192,7 @@ class Databases:
             raise
 
     def _close_template(self, name: str, permit: Permit | None) -> None:
-        """Have all of a database in files that nobody changes."""
+        """Close a template database, so that its files are complete and do not change."""
         if name.lower() in NAMES_OF_MAIN or (self._path is None and self.exists(name)):
             raise NotSupportedError(
                 f'database "{name}" cannot be used as a template',
@@ -201,7 +204,7 @@ class Databases:
         self._close(self._known(name), force=False)
 
     def _close(self, name: str, *, force: bool) -> None:
-        """Close one when its clients have left. Raises OperationalError if they do not."""
+        """Close a database once its clients have left. Raises OperationalError if they do not."""
         served = self._open.get(name.lower())
         if served is None:
             return
@@ -230,7 +233,7 @@ class Databases:
 
 
 def _sessions_of_clients(database: Database) -> int:
-    """How many are open; one outlasts its connection for as long as its statement takes to stop."""
+    """Count the open client sessions. A session outlives its connection until its statement has stopped."""
     members = database.gateway.sessions.members()
     return sum(one.client.protocol in ("postgres", "lines", "quack") for one in members)
 

@@ -1,9 +1,10 @@
-"""A client's socket beside the event loop, for the worker that serves the client at the moment.
+"""This module lets the worker that is serving a client use its socket directly, bypassing the event loop.
 
-Handing each message from the loop to a thread and its answer back costs more than many a statement. So a worker that
-has answered waits a moment on the socket itself for what the client says next.
-Promises: bytes are read by the loop or by one worker, never by both (`connection.py` decides whose turn it is); what
-cannot be written at once is left to the loop.
+Passing each message from the loop to a thread and back costs more than many statements do. After replying, a worker
+therefore waits briefly on the socket for the client's next message.
+
+Either the loop or one worker reads the socket, never both, and `connection.py` decides which. Output that cannot be
+written immediately is left to the loop.
 """
 
 from __future__ import annotations
@@ -13,19 +14,19 @@ import socket
 from contextlib import suppress
 
 LINGER_S = 0.01
-"""How long a worker waits for a client's next message before the loop does."""
+"""A worker waits this long for the client's next message before it returns the socket to the loop."""
 _PIECE_BYTES = 1 << 16
 
 
 class DirectSocket:
-    """Another descriptor of the socket of a connection that is not encrypted."""
+    """A `DirectSocket` wraps a duplicate descriptor of an unencrypted connection's socket."""
 
     def __init__(self, original: socket.socket) -> None:
         self._socket = socket.socket(fileno=os.dup(original.fileno()))
         self._socket.settimeout(LINGER_S)
 
     def read(self) -> bytes | None:
-        """What the client has sent; None if nothing came for a moment, nothing at all if it is gone."""
+        """Return the received bytes, None after `LINGER_S` without data, or empty bytes if the client is gone."""
         try:
             return self._socket.recv(_PIECE_BYTES)
         except TimeoutError:
@@ -34,17 +35,17 @@ class DirectSocket:
             return b""
 
     def write(self, data: bytes) -> int:
-        """Send as much as can be sent at once; how many bytes that is. Raises OSError if the client is gone."""
+        """Write without blocking, and return the number of bytes sent. Raises OSError if the client is gone."""
         try:
             return os.write(self._socket.fileno(), data)
         except BlockingIOError:
             return 0
 
     def shut_down(self) -> None:
-        """The connection is over for both sides; whoever reads it learns so."""
+        """Shut the connection down in both directions, which wakes any reader."""
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
 
     def close(self) -> None:
-        """Give the descriptor back."""
+        """Close the duplicate descriptor."""
         self._socket.close()

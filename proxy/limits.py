@@ -1,4 +1,4 @@
-"""What a server allows its clients."""
+"""This module defines the limits that a server imposes on its clients."""
 
 from __future__ import annotations
 
@@ -7,13 +7,15 @@ from duckraft.engine.lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Bounds that keep one client, or many, from taking the server down.
+    """These limits keep clients from taking the server down.
 
-    connections: at a time, over all listeners. login_timeout_s: from connecting to having logged in. idle_timeout_s:
-    without a statement; None for as long as the client likes. drain_timeout_s: for what runs when the server stops.
-    message_bytes: the longest message of a client. inbox, inbox_bytes: messages of one client that wait to be handled,
-    beyond which its bytes are left in the network. unsent_bytes: what a client has not read yet, beyond which its
-    statement waits.
+    - `connections` limits the concurrent connections over all listeners.
+    - `login_timeout_s` limits the time from connecting to being logged in.
+    - `idle_timeout_s` limits the time without a statement. None means no limit.
+    - `drain_timeout_s` limits how long running work may continue at shutdown.
+    - `message_bytes` limits the size of a client's message.
+    - `inbox` and `inbox_bytes` limit a client's queued messages. Beyond them, its socket is not read.
+    - `unsent_bytes` limits the output that a client has not read. Beyond it, its statement waits.
     """
 
     connections: int = 1000
@@ -27,5 +29,5 @@ class Limits:
 
     @property
     def quack_sockets(self) -> int:
-        """How many all clients of Quack may have, whose requests come over many at once."""
+        """Return the total socket limit for Quack clients, which send requests over many sockets at once."""
         return max(self.connections, 1024)

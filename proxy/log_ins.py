@@ -1,7 +1,7 @@
-"""Log-ins of one server, whatever protocol they come by: who is checked how, and how often one may fail.
+"""This module combines authentication and rate limiting for the logins of all protocols.
 
-Leaves to others: the messages (the protocols), the exchange itself (`authentication.py`), how long somebody who has
-failed must wait (`rate_limit.py`), who there is (`duckraft.engine.gateway.services.access_control`).
+The protocols carry the messages, `authentication.py` runs the exchange, and `rate_limit.py` computes the delays.
+`duckraft.engine.gateway.services.access_control` has the users.
 """
 
 from __future__ import annotations
@@ -22,11 +22,14 @@ if TYPE_CHECKING:
 
 _NETWORK_BITS = 64
 _WRONG = frozenset({"28P01", "28000", "08P01"})
-"""SQLSTATEs of log-ins that somebody who guesses would get."""
+"""Password guessing produces these SQLSTATEs."""
 
 
 class LogIns:
-    """Made by the server. Safe for threads. certificate_hash: as in `Authentication`. now: as in `RateLimit`."""
+    """This is a server's thread-safe login state.
+
+    See `Authentication` for `certificate_hash`, `RateLimit` for `now`.
+    """
 
     def __init__(
         self,
@@ -35,35 +38,35 @@ class LogIns:
         now: Callable[[], float] = time.monotonic,
     ) -> None:
         access = database.gateway.access
-        # It lasts as long as the database, so that users who do not exist look the same tomorrow.
+        # The secret lasts as long as the database, so the mock verifiers of unknown users never change.
         secret = hashlib.sha256(b"log-ins of " + database.catalog.database_id.encode()).digest()
         self.authentication = Authentication(access.authenticate_lookup, secret, certificate_hash)
         self._limit = RateLimit(now)
 
     def check_rate(self, user: str, address: str) -> None:
-        """Raise OperationalError if too many log-ins of this user, or from this address, have failed lately."""
+        """Raise OperationalError if too many recent logins from this address have failed, for this user or overall."""
         self._limit.check(user, customer(address))
 
     def failed(self, user: str, address: str, error: Error) -> None:
-        """A log-in was refused. One that came too early is no guess, and makes nobody wait longer."""
+        """Record a failed login. A rate-limited attempt is not a guess, and does not extend the delay."""
         if error.sqlstate in _WRONG and not came_too_early(error):
             self._limit.failed(user, customer(address))
 
     def succeeded(self, user: str, address: str) -> None:
-        """A user has proved who it is."""
+        """Record a successful login."""
         self._limit.succeeded(user, customer(address))
 
 
 def came_too_early(error: Error) -> bool:
-    """Whether a log-in was refused because others had failed, without a look at it.
+    """Return whether a login was rejected by the rate limit, without being checked.
 
-    It is not worth a line in the audit log: somebody who knocks all the time would push everything else out of that.
+    Such attempts are not audited, because a persistent client would push everything else out of the audit log.
     """
     return error.sqlstate in _WRONG and error.retryable
 
 
 def customer(address: str) -> str:
-    """Who is counted as one: the address without its port, of IPv6 the network that one customer has at the least."""
+    """Return the origin under which a client is counted: its host, or its /64 network for IPv6."""
     host = address.rpartition(":")[0].strip("[]")
     try:
         found = ip_address(host.partition("%")[0])

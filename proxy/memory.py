@@ -1,9 +1,8 @@
-"""What the C library keeps of memory that was freed, and where Python looks for more.
+"""This module tunes glibc's allocator and Python's garbage collector for a server process.
 
-glibc keeps the free end of each of its arenas, of which there are eight for each core, and up to 64 MB of it once
-something large was freed, since that raises its thresholds for good. In a server whose threads come and go it adds up
-to hundreds of megabytes that nobody uses.
-Leaves to others: what DuckDB keeps, which has an allocator and a limit of its own.
+glibc retains the free end of each arena, and has eight arenas per core. Freeing a large block permanently raises its
+thresholds, so that each arena retains up to 64 MB. In a server whose threads come and go, this adds up to hundreds of
+unused megabytes. DuckDB has its own allocator and limit, and is not affected.
 """
 
 from __future__ import annotations
@@ -13,14 +12,14 @@ import gc
 import sys
 
 _TRIM_THRESHOLD, _MMAP_THRESHOLD = -1, -3
-"""Parameters of `mallopt`."""
+"""These are parameters of `mallopt`."""
 _KEPT_BYTES = 1 << 20
 _OLDEST_GENERATION = 2
 _MANY_MODULES = 50
 
 
 def keep_little_memory() -> None:
-    """Let each arena of this process keep 1 MB. Does nothing where the C library is another than glibc."""
+    """Limit the free memory that each malloc arena retains to 1 MB. Do nothing without glibc."""
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
         mallopt(_TRIM_THRESHOLD, _KEPT_BYTES)
@@ -28,18 +27,18 @@ def keep_little_memory() -> None:
 
 
 def give_back_memory() -> None:
-    """Return what is free anywhere in the arenas to the system, not only at their ends."""
+    """Return the free memory anywhere in the arenas, not only at their ends, to the operating system."""
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if trim is not None:
         trim(0)
 
 
 def spare_modules() -> None:
-    """Have Python look no more for garbage among what modules are made of, also those that are loaded later.
+    """Exclude the objects of modules from garbage collection, including modules that are imported later.
 
-    They are nine in ten of a node's objects. To go through them stops all threads for a tenth of a second, and for half
-    of one on a busy machine. Whatever else is alive then is spared, too, and stays if it ends in a cycle: so it is done
-    only behind a full collection, and only the few times that many modules are new.
+    They make up 90% of a node's objects. Traversing them stops all threads for 0.1 s, or 0.5 s on a busy machine. Every
+    other live object is frozen too, and leaks if it ends up in a cycle. Freezing therefore happens only after a full
+    collection, and only when many modules are new.
     """
     spared = 0
 

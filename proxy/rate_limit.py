@@ -1,8 +1,8 @@
-"""How long somebody must wait who has failed to log in.
+"""This module computes how long a client must wait after failed logins.
 
-Promises: an address that fails for one user, or for many, waits longer after each failure, up to a minute; others are
-not kept out by it, not even for the same user. What is remembered is bounded, and forgotten after a while.
-Leaves to others: the clock, and what counts as a failure (`log_ins.py`).
+An address that fails for one user, or for many, waits longer after each failure, up to a minute. Other addresses are
+not locked out, even for the same user. The recorded failures are bounded in number, and expire. `log_ins.py` supplies
+the clock and decides what counts as a failure.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 
 FREE_FAILURES_OF_USER = 3
-"""So often one address may fail for one user without waiting."""
+"""An address may fail this many times for one user before it has to wait."""
 FREE_FAILURES_OF_ADDRESS = 20
 _WAIT_MAX_S = 60.0
 _FORGOTTEN_AFTER_S = 600.0
 _REMEMBERED = 10_000
 
 _Key = tuple[str, str]
-"""(address, user), the user empty for all of them."""
+"""A key is (address, user), where an empty user stands for all users."""
 _NAME_CHARACTERS = 64
-"""Of a name that are remembered: names that are no users may be long."""
+"""Only this many characters of a name are stored, because invalid user names may be long."""
 
 
 @dataclass(slots=True)
@@ -34,7 +34,7 @@ class _Failures:
 
 
 class RateLimit:
-    """The failures of one server. Safe for threads. now: seconds on a clock that only goes forward."""
+    """A `RateLimit` counts a server's failed logins. It is thread-safe. `now` is a monotonic clock in seconds."""
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now = now
@@ -42,7 +42,7 @@ class RateLimit:
         self._lock = threading.Lock()
 
     def check(self, user: str, address: str) -> None:
-        """Raise OperationalError (28000) if a log-in comes too early."""
+        """Raise OperationalError (28000) if the client must still wait before it tries again."""
         with self._lock:
             wait_s = max(
                 self._wait_s(_key(user, address), FREE_FAILURES_OF_USER),
@@ -57,7 +57,7 @@ class RateLimit:
             )
 
     def failed(self, user: str, address: str) -> None:
-        """A log-in has failed."""
+        """Record a failed login."""
         with self._lock:
             for key in (_key(user, address), (address, "")):
                 failures = self._recent(key) or _Failures()
@@ -66,7 +66,7 @@ class RateLimit:
                 self._known[key] = failures
 
     def succeeded(self, user: str, address: str) -> None:
-        """A log-in has worked: what failed before it were mistakes."""
+        """Clear the failures of this user from this address after a successful login."""
         with self._lock:
             self._known.pop(_key(user, address), None)
 
@@ -78,7 +78,7 @@ class RateLimit:
         return found
 
     def _wait_s(self, key: _Key, free: int) -> float:
-        """How much longer whoever has failed so often must wait."""
+        """Return the remaining delay for a key that is allowed `free` failures."""
         found = self._recent(key)
         if found is None or found.count < free:
             return 0.0

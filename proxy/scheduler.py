@@ -19,14 +19,17 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.tasks import Task, complete
 
 PATIENCE_S = 0.1
-"""A task moves to a thread after once to twice this time, since timeouts are enforced only there."""
+"""A task moves to a thread after one to two such periods, since timeouts are enforced only there."""
 
 _ONCE = select.EPOLLIN | select.EPOLLONESHOT
 
 
 @dataclass(slots=True, eq=False)
 class Scheduled:
-    """on_end: is called in the loop when the task has ended. to_thread: gets what completes the task otherwise."""
+    """A `Scheduled` is a task with its callbacks.
+
+    `on_end` is called if the task ends in the loop. Otherwise `to_thread` receives a function that completes it.
+    """
 
     task: Task[None]
     on_end: Callable[[], None]
@@ -36,7 +39,7 @@ class Scheduled:
 
 
 class Scheduler:
-    """It belongs to one event loop, until it is closed."""
+    """A `Scheduler` runs tasks on one event loop until it is closed."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
@@ -97,7 +100,7 @@ class Scheduler:
                 self._resume(one)
 
     def _wake(self, one: Scheduled) -> None:
-        """Any thread may call this."""
+        """Schedule a suspended task to resume. Any thread may call this."""
         if threading.get_ident() == self._thread:
             self._loop.call_soon(self._resume, one)
         else:

@@ -1,9 +1,10 @@
-"""The server: listens, counts its clients, and goes away in order.
+"""This module implements the server, which listens, limits its clients and shuts down gracefully.
 
-Promises: a client beyond the limit is told so; who has not logged in yet takes no place. Stopping takes no new clients,
-lets what runs come to its end, ends the connections that are idle at once, and after `drain_timeout_s` cancels what is
-left. A stop that is asked for twice does not wait.
-Leaves to others: what clients say (`postgres`, `lines`, `quack`), signals (`serving.py`).
+A client beyond the connection limit gets an error, and a client takes no slot until it has logged in. Shutdown rejects
+new clients, closes idle connections at once, lets running work finish, and cancels what remains after
+`drain_timeout_s`. A second stop request does not wait.
+
+`postgres`, `lines` and `quack` implement the protocols, and `serving.py` handles signals.
 """
 
 from __future__ import annotations
@@ -40,23 +41,23 @@ if TYPE_CHECKING:
 __all__ = ["RUN_WHILE_PAUSED", "SWEEP_S", "Accepted", "Address", "Listening", "Server"]
 
 RUN_WHILE_PAUSED = frozenset({StatementKind.ADMIN, StatementKind.SHOW_CATALOG})
-"""Statements that do not wait for RESUME, which is one of them."""
+"""These statements run while the server is paused. RESUME is one of them."""
 _BACKLOG = 1024
 SWEEP_S = 1.0
-"""How often each connection is asked to `watch`."""
+"""Each connection's `watch` is called at this interval."""
 SUPERUSER_PLACES = 3
-"""For superusers, beside those for everybody."""
+"""This many extra connection slots are reserved for superusers."""
 _STRANGERS = 100
-"""So many may be about to log in at the least, and as many as there are places."""
+"""Pending logins are limited to this number or the connection limit, whichever is greater."""
 
 
 @dataclass(slots=True)
 class Listening:
-    """A listener, and what those that came there have done. Counts are in the event loop, or by one worker at a time
-    for each client, so that they may miss a few of what happens at the same moment.
+    """A `Listening` holds a listener's address and statistics.
 
-    at_first: what is to be done, in a worker, once the first of them has come. connections: that are open, of
-    those that are not among the server's.
+    The event loop and workers update the counters without a lock, so a few concurrent updates may be lost. `at_first`
+    runs in a worker when the first client connects. `connections` counts the open connections that are not in
+    `Server.connections`.
     """
 
     protocol: str
@@ -72,10 +73,10 @@ class Listening:
 
 
 class Accepted(Protocol):
-    """What a listener makes of each socket: an `asyncio.Protocol`.
+    """This is the interface of the `asyncio.Protocol` that a listener creates for each socket.
 
-    is_whole_session: whether a client has one socket for its session. If not, it needs more of them to bring that to
-    an end, and is listened for until the server has stopped.
+    `is_whole_session` means that a session uses a single socket. Otherwise a client needs new sockets to finish its
+    session, so the listener stays open until the server has stopped.
     """
 
     protocol: ClassVar[str]
@@ -86,11 +87,11 @@ class Accepted(Protocol):
 
 
 class Server:
-    """Serves a database and those beside it to the clients of its listeners. Made and used in one event loop.
+    """A `Server` serves its databases to the clients of its listeners. It is created and used in one event loop.
 
-    tls: what clients may encrypt with; None for not at all. requires_tls: those over TCP must. certificate_hash: what
-    log-ins are bound to (`authentication.certificate_hash`). settings: what the sessions of clients begin with, where
-    neither the client nor its user says anything else.
+    `tls` is the context for encrypted clients, or None. `requires_tls` makes it mandatory over TCP. `certificate_hash`
+    is for channel binding (`authentication.certificate_hash`). `settings` are session defaults, which the client and
+    its role can override.
     """
 
     def __init__(
@@ -111,7 +112,7 @@ class Server:
         self.log_ins = LogIns(database, certificate_hash)
         self.workers = Workers()
         self._beside = ThreadPoolExecutor(1, "duckraft-stopping")
-        # Its thread is there from now on, so that a server can stop which gets no other any more.
+        # Start this thread now, so that the server can stop even if it can no longer create threads.
         self._beside.submit(int).result()
         self.databases = Databases(database, lambda: self.connections.copy())
         database.gateway.databases = self.databases
@@ -121,34 +122,35 @@ class Server:
         self.started_at = time.time()
         self.connections: set[Connection[Any]] = set()
         self._strangers: Crowd[Connection[Any]] = Crowd()
-        """Those that are still to say who they are."""
+        """These connections have not logged in yet."""
         self._places = 0
-        """How many have one."""
+        """This counts the occupied connection slots."""
         self._lock = threading.Lock()
-        """Held while one of these three changes."""
+        """This lock guards the three attributes above."""
         self.shared: dict[str, Any] = {}
-        """What the connections of a protocol share, by its name."""
+        """This holds the state that a protocol's connections share, by protocol name."""
         self.listenings: list[Listening] = []
         self.may_run = threading.Event()
-        """Whether statements may run; cleared by PAUSE."""
+        """This event is set while statements may run. PAUSE clears it."""
         self.may_run.set()
         self.stop_asked: asyncio.Future[bool] = self.loop.create_future()
-        """Done when the server is to stop: whether it shall wait for its clients to leave by themselves."""
+        """This resolves when shutdown is requested. Its result is whether to wait for clients to disconnect."""
         self.was_signaled = False
-        """Whether SIGTERM or Ctrl-C has come."""
+        """This is true once SIGTERM or Ctrl-C has been received."""
         self.at_end: list[Callable[[], Awaitable[None]]] = []
-        """What protocols have to do when all connections have ended."""
+        """These protocol callbacks run after all connections have ended."""
         self._listeners: list[tuple[asyncio.Server, str, bool]] = []
-        """Each with its path, if it has one, and with its `is_whole_session`."""
+        """Each entry has the listener, its Unix socket path if any, and its `is_whole_session`."""
         self._stopping = False
         database.gateway.access.on_lost = self._on_lost
         self._empty = asyncio.Event()
         self._sweeper = self.loop.call_later(SWEEP_S, self._sweep)
 
     async def listen(self, kind: type[Accepted], address: Address, at_first: Work | None = None) -> Address:
-        """Take clients at an address. kind: their connections. Returns the address with its real port.
+        """Accept connections of class `kind` at an address, and return the address with its actual port.
 
-        at_first: run in a worker once the first client has come. Raises OperationalError if it is taken, or may not be.
+        `at_first` runs in a worker when the first client connects. Raises OperationalError if the address is in use or
+        not permitted.
         """
         listening = Listening(kind.protocol, address, at_first)
 
@@ -183,22 +185,22 @@ class Server:
         return await self.loop.create_unix_server(make, path, backlog=_BACKLOG)
 
     def settings_of(self, user: str) -> dict[str, str]:
-        """What the sessions of a user begin with."""
+        """Return the initial settings for a user's sessions."""
         role = self.database.catalog.access.find(user)
         return {**self.settings, **({} if role is None else role.settings)}
 
     def ask_to_stop(self, *, wait_for_clients: bool = False) -> None:
-        """Have whoever runs the server stop it. Asking again changes nothing. In the event loop."""
+        """Ask the server's owner to stop it. Repeated calls have no effect. Runs in the event loop."""
         if not self.stop_asked.done():
             self.stop_asked.set_result(wait_for_clients)
 
     @property
     def is_stopping(self) -> bool:
-        """Whether it takes no new clients any more."""
+        """Return whether the server has stopped accepting new clients."""
         return self._stopping
 
     def joined(self, connection: Connection[Any]) -> Error | None:
-        """A client has connected. Why it cannot be served, if so."""
+        """Register a new connection. Return the error to reject it with, or None if it is accepted."""
         listening = connection.listening
         listening.accepted += 1
         refused = self._refusal(connection)
@@ -230,13 +232,13 @@ class Server:
         return None
 
     def admit(self, connection: Connection[Any], *, is_superuser: bool = False) -> Error | None:
-        """Give a client one of the places for sessions. Why it gets none, if so. Any thread may call it.
+        """Give a client a connection slot, or return the error to reject it with. Any thread may call this.
 
-        is_superuser: for whom there are some more, so that somebody can look what is wrong when all others are taken.
+        Superusers have a few extra slots, so that they can investigate when all others are taken.
         """
         places = self.limits.connections + is_superuser * SUPERUSER_PLACES
         with self._lock:
-            # One that has left while it logged in would never give its place back.
+            # A client that disconnected during login would never release its slot.
             if connection.is_limited and not connection.has_place and not connection.lost:
                 if self._places >= places and not self._free_place():
                     return self._too_many()
@@ -246,7 +248,7 @@ class Server:
         return None
 
     def _free_place(self) -> bool:
-        """Take the place of one that got it by connecting, where nobody logs in, and has never said anything."""
+        """Evict a client that got its slot without a login and has stayed silent. Return whether there was one."""
         longest = time.monotonic() - self.limits.login_timeout_s
         for one in list(self.connections):
             if one.has_place and not one.is_heard and one.last_used_at < longest:
@@ -265,7 +267,7 @@ class Server:
         )
 
     def _on_lost(self) -> None:
-        """Roles have changed: hang up on those who have logged in as one that is gone. Any thread may call it."""
+        """Disconnect the clients whose role can no longer log in. Any thread may call this."""
 
         def look() -> None:
             for connection in list(self.connections):
@@ -275,7 +277,7 @@ class Server:
             self.loop.call_soon_threadsafe(look)
 
     def left(self, connection: Connection[Any]) -> None:
-        """A client is gone."""
+        """Unregister a closed connection, and release its slot."""
         with self._lock:
             self.connections.discard(connection)
             self._strangers.leave(connection)
@@ -285,9 +287,9 @@ class Server:
             self._empty.set()
 
     async def stop(self, *, wait_for_clients: bool = False) -> None:
-        """Take no more clients, let what runs end, close. The main database stays open.
+        """Stop accepting clients, drain running work, and close everything except the main database.
 
-        wait_for_clients: until all have left by themselves.
+        With `wait_for_clients`, first wait until all clients have disconnected by themselves.
         """
         if self._stopping:
             return
@@ -318,11 +320,11 @@ class Server:
                     Path(path).unlink(missing_ok=True)
 
     async def beside(self, work: Work) -> None:
-        """Do something that takes its time, of what is to be done when the server stops."""
+        """Run blocking startup or shutdown work on the reserved thread."""
         await self.loop.run_in_executor(self._beside, work)
 
     def hurry(self) -> None:
-        """Cancel what still runs, and hang up. A client that does not read its answers loses them."""
+        """Cancel all running statements and close all connections. Clients that do not read lose their replies."""
         for connection in list(self.connections):
             connection.cancel()
             connection.close()
@@ -353,7 +355,7 @@ class Server:
 
 
 def _remove_stale(path: str) -> None:
-    """Remove the socket of a server that is gone; that of a living one stays, and listening on it fails."""
+    """Remove a Unix socket file left by a dead server. A live server's socket is left in place."""
     with socket.socket(socket.AF_UNIX) as probe:
         try:
             probe.connect(path)

@@ -1,7 +1,7 @@
-"""A database for the clients of the wire protocols: from listening to an orderly end.
+"""This module runs a server for a database, from opening its listeners to its graceful shutdown.
 
-Promises: it is told where the server listens once it does; SIGTERM and Ctrl-C stop it in order, a second one at once.
-Leaves to others: the server itself (`server.py`), options and what a terminal shows (`shell`), the database.
+Each address is announced once the server listens on it. SIGTERM or Ctrl-C stops the server gracefully, and a second
+signal stops it at once. `server.py` implements the server, and `shell` handles options and terminal output.
 """
 
 from __future__ import annotations
@@ -34,21 +34,24 @@ if TYPE_CHECKING:
 log = logging.getLogger("duckraft.serve")
 
 Announce = Callable[[str, "Address"], None]
-"""Takes the name of a protocol, and the address at which its clients can come from now on."""
+"""This callback receives a protocol's name and the address at which its clients can now connect."""
 
 _STOPPING = (signal.SIGTERM, signal.SIGINT)
 _FILES_BESIDE_CLIENTS = 512
-"""Descriptors for shards, logs and the process itself."""
+"""This many file descriptors are reserved for shards, logs and the process itself."""
 
 
 @dataclass(frozen=True, slots=True)
 class ClientOptions:
-    """How clients are served.
+    """These options configure how clients are served.
 
-    postgres, lines, quack: addresses (`HOST:PORT` or `unix:PATH`). certificate, key: PEM files; None for no encryption.
-    client_authority: clients must have a certificate of one of these. requires_tls: over TCP. allow_anyone: listen
-    beyond the loopback although there are no users. allow_files: clients may use files of this machine. http: where
-    browsers come (`HOST:PORT`); None for nowhere. dialect: whose SQL clients speak that say nothing else.
+    - `postgres`, `lines` and `quack` list addresses as `HOST:PORT` or `unix:PATH`.
+    - `certificate` and `key` are PEM files, or None for no TLS. `requires_tls` makes TLS mandatory over TCP.
+    - `client_authority` has the CAs of which one must have signed each client's certificate.
+    - `allow_anyone` permits listening beyond loopback although there are no users.
+    - `allow_files` lets clients use files on this machine.
+    - `http` is the dashboard's `HOST:PORT`, or None to disable it.
+    - `dialect` is the default SQL dialect.
     """
 
     postgres: tuple[str, ...] = ()
@@ -66,14 +69,14 @@ class ClientOptions:
 
 
 def prepare_process(options: ClientOptions) -> None:
-    """Have this process keep little memory, and as many files open as its clients need. Before a database is opened."""
+    """Tune the process's memory use and raise its open file limit. Call this before opening a database."""
     from .memory import keep_little_memory, spare_modules
 
     keep_little_memory()
     spare_modules()
-    # Arrow's own allocator keeps some 5 MB for each thread that ever made rows of a batch; that of the system does not.
+    # Arrow's own allocator retains about 5 MB for each thread that has converted a batch. The system's does not.
     os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
-    # As many as have a session may be there beside them, and log in or want to cancel.
+    # Besides the clients with sessions, as many again may be logging in or sending cancel requests.
     sockets = 2 * options.limits.connections + (options.limits.quack_sockets if options.quack else 0)
     _raise_file_limit(sockets + _FILES_BESIDE_CLIENTS)
 
@@ -87,11 +90,11 @@ def serve_clients(
     *,
     warms_up: bool = False,
 ) -> None:
-    """Serve until a signal or a statement ends it. Raises errors.Error if it cannot listen.
+    """Serve clients until a signal or statement stops the server. Raises errors.Error if it cannot listen.
 
-    The main thread calls it, which is the one that signals reach. begin: given the server before clients can come. end:
-    called in another thread when the server is to stop, while the clients are still there. warms_up: before it
-    listens, rather than while the first clients wait.
+    Call this on the main thread, which receives signals. `begin` gets the server before clients can connect. `end` runs
+    in another thread at shutdown, while clients are still connected. `warms_up` warms the database up before listening,
+    instead of while the first clients wait.
     """
     import uvloop
 
@@ -100,14 +103,14 @@ def serve_clients(
         with tracing(database.gateway), asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(_serve(database, options, announce, begin, end, warms_up=warms_up))
     finally:
-        for number, handler in handlers.items():  # The loop leaves its own behind, which do nothing any more.
+        for number, handler in handlers.items():  # The loop leaves its own defunct handlers installed.
             signal.signal(number, handler)
 
 
 def stop_on_failure(failures: list[Error], server: Server) -> None:
-    """Have a server stop if one of its databases cannot recover, so that a process supervisor can start it again.
+    """Stop the server if one of its databases cannot recover, so that a process supervisor can restart it.
 
-    failures: receives the reason.
+    The cause is appended to `failures`.
     """
 
     def stop(failure: Error) -> None:
@@ -143,7 +146,7 @@ async def _serve(
         *((LinesConnection, Address.parse(text)) for text in options.lines),
     ]
     if options.quack:
-        from .quack.connection import QuackConnection  # Late: it loads Arrow.
+        from .quack.connection import QuackConnection  # Imported lazily: it loads Arrow.
 
         listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
     access = database.gateway.access
@@ -198,7 +201,7 @@ def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
 
 
 def _make_catalog(database: Database) -> None:
-    """Have PostgreSQL's catalog there, which takes half a second, before a client asks for it."""
+    """Build the PostgreSQL catalog, which takes half a second, before a client needs it."""
     from duckraft.engine.postgres.pg_catalog.population import refresh
 
     with suppress(Error):
@@ -224,7 +227,7 @@ def _note_certificates(database: Database, options: ClientOptions) -> None:
 
 
 def reload(server: Server, options: ClientOptions) -> None:
-    """Read the certificates again; clients that come from now on see the new ones. Raises errors.Error."""
+    """Reload the certificates for new connections. Raises errors.Error."""
     from .authentication import certificate_hash
 
     server.tls = _tls(options)
@@ -234,7 +237,7 @@ def reload(server: Server, options: ClientOptions) -> None:
 
 
 def _stop(server: Server) -> None:
-    """A signal came: the first asks to stop, the next one does not wait."""
+    """Handle a signal: the first requests a graceful shutdown, and the next forces it."""
     server.was_signaled = True
     if server.stop_asked.done():
         server.hurry()
@@ -248,7 +251,7 @@ def _on_signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> No
 
 
 def _raise_file_limit(wanted: int) -> None:
-    """Let the process have a descriptor for each client, as far as it may."""
+    """Raise the soft limit on open files to `wanted`, or to the hard limit if that is lower."""
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     if soft != resource.RLIM_INFINITY and soft < wanted:
         most = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)

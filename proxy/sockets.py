@@ -1,7 +1,4 @@
-"""What a client's socket is told to do: notice that the other end is gone, and encrypt.
-
-Leaves to others: what follows when it does not work (`connection.py`).
-"""
+"""This module enables TCP keepalive and TLS on client sockets. `connection.py` handles their failures."""
 
 from __future__ import annotations
 
@@ -12,42 +9,42 @@ from contextlib import suppress
 from typing import Any
 
 _KEEPALIVE = {"TCP_KEEPIDLE": 60, "TCP_KEEPINTVL": 10, "TCP_KEEPCNT": 6}
-"""A client whose machine or network is gone is noticed after two minutes, and its locks are free again."""
+"""These settings detect a dead client machine or network after two minutes, which frees the client's locks."""
 _HANDSHAKE_TIMEOUT_S = 10.0
 
 
 def keep_alive(client: socket.socket) -> None:
-    """Have the system ask now and then whether the client is still there."""
+    """Enable TCP keepalive on a client's socket."""
     client.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE.items():
-        if hasattr(socket, name):  # Each system has some of them.
+        if hasattr(socket, name):  # Not every platform has all of these options.
             client.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
 
 
 def await_handshake(transport: asyncio.Transport | None) -> None:
-    """Read nothing until `encrypted` does. To be called before the client is told to begin: its handshake may come
-    before the loop gets to anything else, and is no message."""
+    """Pause reading until `encrypted` takes over.
+
+    Call this before telling the client to start TLS. Its handshake could otherwise be parsed as a protocol message.
+    """
     if transport is not None:
         transport.pause_reading()
 
 
 class _Early(asyncio.Protocol):
-    """Takes what comes encrypted before whoever waits for the handshake has gone on."""
+    """This protocol buffers data that arrives after the TLS handshake, before the handshake's caller resumes."""
 
     def __init__(self) -> None:
         self.data = b""
         self.is_over = False
 
     def data_received(self, data: bytes) -> None:
-        """asyncio: bytes have come."""
         self.data += data
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
-        """asyncio: the client is gone."""
         self.is_over = True
 
     def hand_over(self, transport: asyncio.Transport, protocol: asyncio.Protocol) -> None:
-        """Give the protocol what has come, and the transport, in one step: else later bytes could pass these."""
+        """Pass the transport and buffered data to `protocol` in one step, so later bytes cannot overtake them."""
         if not self.is_over:
             transport.set_protocol(protocol)
         if self.data:
@@ -59,10 +56,10 @@ class _Early(asyncio.Protocol):
 async def encrypted(
     transport: asyncio.Transport, protocol: asyncio.Protocol, context: ssl.SSLContext, begun: bytes = b""
 ) -> asyncio.Transport | None:
-    """Where bytes are encrypted from now on; None if the client did not agree in time, or has gone.
+    """Run the server's TLS handshake, and return the new transport, or None if it fails or times out.
 
-    Then `transport` is closed, and the protocol was not told so. Else it gets what comes once the caller has gone on.
-    begun: what has come already of the handshake; the transport must have paused since.
+    On failure, `transport` is closed without notifying `protocol`. On success, `protocol` receives data once the caller
+    has resumed. `begun` has handshake bytes that were already read, after which the transport must have been paused.
     """
     loop, early, found = asyncio.get_running_loop(), _Early(), None
     with suppress(OSError, TimeoutError):
@@ -72,7 +69,7 @@ async def encrypted(
             )
         )
         if begun:
-            # The loop gives the transport its new protocol, and in the next turn it is told so.
+            # The loop installs the transport's new protocol in one iteration, and notifies it in the next.
             await asyncio.sleep(0)
             await asyncio.sleep(0)
             taker: Any = transport.get_protocol()

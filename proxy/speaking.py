@@ -1,6 +1,6 @@
-"""What a protocol has to say for itself, so that a client's `Connection` can do the rest.
+"""This module defines the hooks that a wire protocol implements.
 
-Leaves to others: the socket, the threads, the order of messages (`connection.py`).
+`connection.py` handles the socket, the threads and the order of messages.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.tasks import Task
 
 M = TypeVar("M")
-"""The messages of a protocol."""
+"""This is a protocol's message type."""
 
 
 class Fatal:
-    """Stands among the messages behind the last one. error: what to tell the client; None if it has hung up."""
+    """A `Fatal` marks the end of the inbox. `error` is sent to the client, and is None if the client hung up."""
 
     __slots__ = ("error",)
 
@@ -26,32 +26,32 @@ class Fatal:
 
 
 class Speaking(Generic[M]):
-    """One client that speaks a protocol. address: such as `127.0.0.1:50412`; empty for a unix socket."""
+    """This is the protocol-specific part of a connection. `address` is `HOST:PORT`, or empty for a Unix socket."""
 
     protocol: ClassVar[str] = ""
-    """The name of what it speaks."""
+    """This is the protocol's name."""
     is_whole_session: ClassVar[bool] = True
-    """As in `server.Accepted`."""
+    """See `server.Accepted`."""
     reads_directly = False
-    """Whether its workers may read the socket: not where messages must be seen while a statement runs."""
+    """This lets workers read the socket. It must be false if messages have to be seen while a statement runs."""
     answers_after_eof = False
-    """Whether a client that sends nothing more may still read; otherwise it counts as gone."""
+    """If true, a client that has closed its sending side may still read. Otherwise it counts as disconnected."""
     is_limited = True
-    """Whether it needs one of the places, of which the server has so many."""
+    """If true, the connection needs one of the server's connection slots."""
     is_heard_first = False
-    """Whether it asks for its place itself (`Server.admit`), once it is known that the client wants a session."""
+    """If true, the protocol calls `Server.admit` itself, once it knows that the client wants a session."""
     address = ""
 
     def parse(self, data: bytes) -> Iterable[M]:
-        """The messages that are complete with these bytes. Called in the event loop. Raises errors.Error."""
+        """Return the messages that these bytes complete. Runs in the event loop. Raises errors.Error."""
         raise NotImplementedError
 
     def urgent(self, message: M) -> bool:  # noqa: ARG002  (for those who take some)
-        """Do at once what must not wait for other messages; whether this was one. Called in the event loop."""
+        """Handle a message at once if it must bypass the queue, and return whether it did. Runs in the event loop."""
         return False
 
     def _messages(self, data: bytes) -> list[M | Fatal]:
-        """The messages that are complete with these bytes, without those that are done at once."""
+        """Parse bytes into the messages to queue, handling urgent ones at once."""
         messages: list[M | Fatal] = []
         try:
             messages += (message for message in self.parse(data) if not self.urgent(message))
@@ -60,40 +60,40 @@ class Speaking(Generic[M]):
         return messages
 
     def answer_at_once(self, _data: bytes, /) -> bytes | Task[None] | None:
-        """Do what these bytes ask for, if that needs no wait, and give the answer; else do nothing, and give None.
+        """Answer a request on the fast path, or do nothing and return None.
 
-        If it needs only short waits, return a task that sends the answer itself.
-        Called in the event loop or a worker, while nothing else is under way.
+        Return the reply if no wait is needed, or a task that sends the reply if only short waits are. This runs in the
+        event loop or a worker, while the connection has nothing else in progress.
         """
         return None
 
     def handle(self, message: M) -> None:
-        """Do what a message asks for. Called in a worker; may block. Raises ConnectionLost."""
+        """Handle a message. Runs in a worker, and may block. Raises ConnectionLost."""
         raise NotImplementedError
 
     def refuse(self, error: Error) -> None:
-        """Tell the client why its connection ends."""
+        """Send the client the error that ends its connection."""
         raise NotImplementedError
 
     def client(self) -> Client:
-        """For whom the session works."""
+        """Return the identity of the session's client."""
         return Client(protocol=self.protocol, address=self.address)
 
     def initial_settings(self) -> Mapping[str, str]:
-        """What its session begins with, beyond what the client itself sends."""
+        """Return the session's initial settings, apart from those that the client sends."""
         return {}
 
     @property
     def in_transaction(self) -> bool:
-        """Whether the client has begun a transaction that it has not ended."""
+        """Return whether the client has an open explicit transaction."""
         raise NotImplementedError
 
     def is_under_way(self) -> bool:
-        """Whether the client is in the middle of something, for which a server that stops waits."""
+        """Return whether the client has work in progress that a graceful shutdown should wait for."""
         return self.in_transaction
 
     def greet(self) -> None:
-        """The client is there. Called in the event loop."""
+        """Greet a newly connected client. Runs in the event loop."""
 
     def ended(self) -> None:
-        """The connection is over; what the protocol holds beside the session goes too. Called in a worker."""
+        """Release the protocol's own resources after the connection has ended. Runs in a worker."""

@@ -1,4 +1,4 @@
-"""Rows that come from a socket, kept until the statement runs that reads them."""
+"""This module buffers rows received from a socket until the statement that reads them runs."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _FAILED = "cannot store the uploaded rows"
 
 
 class Spool:
-    """Batches of rows: a few in memory, more of them in a file without a name in the database's scratch directory."""
+    """A `Spool` holds Arrow batches in memory, and spills them to a temporary file in the scratch directory."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -25,15 +25,15 @@ class Spool:
         self._file: tempfile._TemporaryFileWrapper[bytes] | None = None
         self._writer: pa.ipc.RecordBatchStreamWriter | None = None
         self.count = 0
-        """How many rows there are."""
+        """This is the total number of rows."""
 
     @property
     def is_in_memory(self) -> bool:
-        """Whether the rows are so few that they need no file."""
+        """Return whether the rows have not been spilled to a file."""
         return self._writer is None
 
     def add(self, batch: pa.RecordBatch) -> None:
-        """Keep some rows. Raises OperationalError if the disk does not."""
+        """Append a batch. Raises OperationalError if it cannot be written to disk."""
         self.count += batch.num_rows
         if self._writer is None:
             self._batches.append(batch)
@@ -44,7 +44,7 @@ class Spool:
         self._write(batch)
 
     def reader(self) -> pa.RecordBatchReader:
-        """All rows, from the first; nothing is added after this. Raises OperationalError."""
+        """Return a reader over all rows. No rows may be added afterwards. Raises OperationalError."""
         import pyarrow as pa
 
         if self._writer is None or self._file is None:
@@ -57,7 +57,7 @@ class Spool:
         return pa.ipc.open_stream(self._file)
 
     def close(self) -> None:
-        """Give everything up."""
+        """Discard the rows and delete the file."""
         self._batches = []
         if self._file is not None:
             self._file.close()

@@ -1,4 +1,4 @@
-"""What clients encrypt with, ours and those of our server."""
+"""This module builds the TLS contexts for the server and for duckraft's own client."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from duckraft.engine.access.certificates import Certificate
 from duckraft.engine.errors import OperationalError
 
 ALPN = "postgresql"
-"""What clients of PostgreSQL's protocol call it, who insist on that if they begin with TLS. Others need no name."""
+"""PostgreSQL clients require this ALPN name for direct TLS connections. Other clients need none."""
 
 
 def server_context(certificate: Path, key: Path, client_authority: Path | None = None) -> ssl.SSLContext:
-    """A context for servers, TLS 1.2 at least. Raises OperationalError for files that cannot be used.
+    """Create a server context for TLS 1.2 or later. Raises OperationalError if a file is unusable.
 
-    certificate: PEM, with the chain behind it. key: its private key, PEM, not encrypted. client_authority: whoever
-    connects must have a certificate that one of these (PEM) has signed.
+    All files are PEM. `certificate` is followed by its chain, and `key` must be unencrypted. With `client_authority`,
+    every client needs a certificate signed by one of the CAs in it.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -47,13 +47,13 @@ def server_context(certificate: Path, key: Path, client_authority: Path | None =
 def client_context(
     authority: Path | None = None, certificate: Path | None = None, key: Path | None = None
 ) -> ssl.SSLContext:
-    """A context for clients, which look whom they talk to. Raises OperationalError for files that cannot be used.
+    """Create a client context that verifies the server. Raises OperationalError if a file is unusable.
 
-    authority: has signed the server's certificate; None: whom the system trusts. certificate, key: the client's own.
+    `authority` is the server's CA, or None for the system's trust store. `certificate` and `key` are the client's own.
     """
     try:
         context = ssl.create_default_context(cafile=authority)
-        # Python 3.13 turns it on. It refuses the CA that `openssl req -x509` makes, which libpq and nodes accept.
+        # Python 3.13 sets this flag. It rejects CAs from `openssl req -x509`, which libpq and nodes accept.
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         if certificate is not None:
             context.load_cert_chain(certificate, key, password=_no_password)
@@ -68,15 +68,15 @@ def client_context(
 
 
 def certificates_in(files: Mapping[str, Path | None]) -> tuple[Certificate, ...]:
-    """Those of PEM files that a context was made of, which are given by their purposes.
+    """Return the certificates in some PEM files, which are keyed by purpose.
 
-    Of several with one subject only the one that ends last counts: an authority's old one may stay beside its new one.
+    For each subject, only the certificate that expires last counts, since a CA's old one may remain in the file.
     """
     from asn1crypto import x509
 
     found: list[Certificate] = []
     for purpose, file in files.items():
-        with suppress(OSError, ValueError):  # OpenSSL has taken it, and what we cannot read must stop nobody.
+        with suppress(OSError, ValueError):  # OpenSSL accepted the file, so a parse error is not fatal.
             text = "" if file is None else file.read_text(errors="replace")
             for pem in re.findall(f"{ssl.PEM_HEADER}.*?{ssl.PEM_FOOTER}", text, re.DOTALL):
                 one = x509.Certificate.load(ssl.PEM_cert_to_DER_cert(pem))
@@ -92,5 +92,5 @@ class _EncryptedKey(Exception):  # noqa: N818
 
 
 def _no_password() -> str:
-    """OpenSSL would ask for one at the terminal."""
+    """Reject an encrypted key, for which OpenSSL would otherwise prompt on the terminal."""
     raise _EncryptedKey

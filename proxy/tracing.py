@@ -1,9 +1,10 @@
-"""Where the spans of a server's statements go: as OpenTelemetry's environment variables say.
+"""This module exports the spans of a server's statements, as OpenTelemetry's environment variables specify.
 
-Promises: nothing is loaded and nothing costs time unless they ask for traces. What they ask for and cannot be done is a
-warning in the log: the database is served all the same.
-Leaves to others: what the spans tell (`duckraft.engine.monitoring.traces`); samplers, headers, time-outs, limits and
-whatever else the SDK takes from the environment by itself.
+Tracing loads nothing and costs nothing unless it is enabled. An unusable configuration logs a warning, and the database
+is served anyway.
+
+`duckraft.engine.monitoring.traces` creates the spans. The SDK itself reads samplers, headers, timeouts and limits from
+the environment.
 """
 
 from __future__ import annotations
@@ -29,13 +30,13 @@ _ENDPOINTS = ("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "OTEL_EXPORTER_OTLP_ENDPOINT
 _PROTOCOLS = ("OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL")
 _PROTOCOL = "http/protobuf"
 _CLOSE_S = 2.0
-"""How long the end of a server waits for whoever takes the spans: the database is to be free for the next one."""
+"""Shutdown waits only this long for the exporter, so that the database is free for the next server."""
 
 log = logging.getLogger("duckraft.tracing")
 
 
 def wanted_exporter(environment: Mapping[str, str]) -> str:
-    """What shall take the spans: `otlp`, `console`, …; empty if nobody wants any."""
+    """Return the configured exporter's name, such as `otlp` or `console`, or "" if tracing is off."""
     if environment.get("OTEL_SDK_DISABLED", "").lower() == "true":
         return ""
     has_endpoint = any(environment.get(name) for name in _ENDPOINTS)
@@ -45,7 +46,7 @@ def wanted_exporter(environment: Mapping[str, str]) -> str:
 
 @contextmanager
 def tracing(gateway: Gateway) -> Iterator[None]:
-    """Trace the statements of a database meanwhile, if the environment asks for it."""
+    """Trace a database's statements during the block, if the environment enables tracing."""
     name = wanted_exporter(os.environ)
     provider = _provider(name, "" if gateway.cluster is None else gateway.cluster.node) if name else None
     if provider is None:
@@ -64,7 +65,7 @@ def tracing(gateway: Gateway) -> Iterator[None]:
 
 
 def _provider(exporter: str, node: str) -> TracerProvider | None:
-    """What makes spans and sends them; None if that cannot be done here."""
+    """Return a tracer provider, or log a warning and return None if it cannot be created."""
     try:
         return _made_provider(exporter, node)
     except ImportError:
@@ -75,7 +76,7 @@ def _provider(exporter: str, node: str) -> TracerProvider | None:
 
 
 def _made_provider(exporter: str, node: str) -> TracerProvider:
-    """Raises ImportError for a package that is missing, ValueError for a variable that cannot be."""
+    """Create a tracer provider. Raises ImportError for a missing package, or ValueError for a bad setting."""
     from opentelemetry.sdk.resources import OTELResourceDetector, Resource
     from opentelemetry.sdk.trace import TracerProvider
     from opentelemetry.sdk.trace.export import BatchSpanProcessor
@@ -83,7 +84,7 @@ def _made_provider(exporter: str, node: str) -> TracerProvider:
     about = {"service.name": "duckraft", "service.version": __version__}
     if node:
         about["service.instance.id"] = node
-    # What the environment says of the service counts for more.
+    # Service attributes from the environment take precedence.
     resource = Resource.create(about).merge(OTELResourceDetector().detect())
     provider = TracerProvider(resource=resource, shutdown_on_exit=False)
     provider.add_span_processor(BatchSpanProcessor(_exporter(exporter)))
@@ -91,11 +92,11 @@ def _made_provider(exporter: str, node: str) -> TracerProvider:
 
 
 def _exporter(name: str) -> SpanExporter:
-    """Raises ValueError if there is none like that."""
+    """Create the named exporter. Raises ValueError if it is not supported."""
     if name == "console":
         from opentelemetry.sdk.trace.export import ConsoleSpanExporter
 
-        return ConsoleSpanExporter(out=sys.stderr)  # Standard output says where the server listens.
+        return ConsoleSpanExporter(out=sys.stderr)  # Standard output announces the server's addresses.
     if name != "otlp":
         raise ValueError(f"OTEL_TRACES_EXPORTER must be otlp, console or none, not {name}")
     protocol = next((found for one in _PROTOCOLS if (found := os.environ.get(one))), _PROTOCOL)

@@ -1,9 +1,10 @@
-"""Threads for what may block: statements, log-ins, reading and writing for slow clients.
+"""This module provides threads for blocking work: statements, logins, and I/O for slow clients.
 
-Promises: what is started runs at once, in a thread that was idle or in a new one, since a statement that waits for a
-lock must not keep the one from running that gives the lock back. Only if the system gives no thread, it waits for one
-that is there; one always is. Others end when they were without work for a while.
-Leaves to others: how many things may run at a time (the server bounds its connections, each of which starts one).
+Work starts at once, on an idle or new thread, because a statement that waits for a lock must not delay the statement
+that would release it. Work queues only if the system refuses a new thread. At least one thread always exists, and the
+others exit after being idle for a while.
+
+The pool has no limit of its own. The server limits its connections, each of which uses one worker at a time.
 """
 
 from __future__ import annotations
@@ -21,14 +22,17 @@ from duckraft.engine.threads import start_thread
 Work = Callable[[], None]
 
 CROWD, CROWD_SWITCH_S = 32, 0.01
-"""While more workers are busy, Python's switch interval is this long. Each thread that waits for the interpreter lock
-wakes up once per interval, and at a node's 0.5 ms, 200 such threads kept the lock's holder off the CPU for seconds."""
+"""While more than `CROWD` workers are busy, Python's switch interval is raised to `CROWD_SWITCH_S`.
+
+Each thread that waits for the GIL wakes once per interval. At a node's 0.5 ms, 200 such threads keep the GIL's holder
+off the CPU for seconds.
+"""
 
 
 class Workers:
-    """Threads that run what they are given. Safe for threads. idle_s: how long one waits for more work.
+    """This thread-safe pool grows on demand. An idle thread exits after `idle_s`.
 
-    Raises OperationalError if there can be none.
+    Raises OperationalError if not even one thread can be started.
     """
 
     def __init__(self, idle_s: float = 10.0) -> None:
@@ -39,23 +43,23 @@ class Workers:
         self._lock = threading.Lock()
         self._threads: set[threading.Thread] = set()
         self._owed: deque[Work] = deque()
-        """What no thread could be started for."""
+        """This work is queued because no thread could be started for it."""
         self._usual_switch_s: float | None = None
-        """The switch interval to restore when the crowd is gone."""
+        """This switch interval is restored when fewer workers are busy again."""
         self.start(_do_nothing)
 
     @property
     def count(self) -> int:
-        """How many threads there are."""
+        """Return the number of threads."""
         return len(self._threads)
 
     @property
     def idle(self) -> int:
-        """How many of them wait for work."""
+        """Return the number of idle threads."""
         return self._idle
 
     def start(self, work: Work) -> None:
-        """Run `work` in another thread. What it raises is told by `threading.excepthook`."""
+        """Run `work` in another thread. Its exceptions are reported through `threading.excepthook`."""
         with self._lock:
             self._begin(work)
             self._adapt_switch_interval()
@@ -70,13 +74,13 @@ class Workers:
             self._usual_switch_s = None
 
     def try_again(self) -> None:
-        """Start what no thread could be started for, if there can be one now."""
+        """Retry starting threads for the queued work."""
         with self._lock:
             for _ in range(len(self._owed)):
                 self._begin(self._owed.popleft())
 
     def _begin(self, work: Work) -> None:
-        """Under the lock, so that `close` waits for all that were started before."""
+        """Dispatch work to a thread. The caller holds the lock, so that `close` sees every started thread."""
         if self._idle:
             self._idle -= 1
             self._given.put(work)
@@ -128,7 +132,7 @@ class Workers:
                 if self._idle > 1:
                     self._idle -= 1
                     return None
-            # This one is the last, or something was given to one of the idle threads.
+            # This is the last idle thread, or work has just been queued for an idle thread.
 
 
 def _do_nothing() -> None:

@@ -1,4 +1,4 @@
-"""What DESCRIBE does not tell about the columns of a DuckDB table."""
+"""This module reads the column details of a DuckDB table that DESCRIBE omits."""
 
 from __future__ import annotations
 
@@ -11,9 +11,12 @@ from . import duck
 def generated_columns(
     connection: duck.Connection, table: str, described: Sequence[tuple[Any, ...]]
 ) -> dict[str, str]:
-    """The expressions of generated columns: DuckDB lists them as defaults in one place and not in the other."""
+    """Return the expressions of a table's generated columns, by column name.
+
+    `pragma_table_info` lists them as defaults, whereas DESCRIBE, whose rows are in `described`, does not.
+    """
     without = {row[0] for row in described if row[4] is None}
-    # duckdb_columns() would go through the columns of all tables.
+    # duckdb_columns() would scan the columns of all tables.
     listed = duck.rows(
         connection,
         "SELECT name, dflt_value FROM system.main.pragma_table_info(?) WHERE dflt_value IS NOT NULL",

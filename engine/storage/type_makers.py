@@ -1,4 +1,4 @@
-"""Types as DuckDB's Python client has them, and what makes them. Its compiled core has these: see `duck.py`."""
+"""This module exposes DuckDB's Python type class and its constructors from the compiled core (see `duck.py`)."""
 
 from __future__ import annotations
 
@@ -22,6 +22,6 @@ __all__ = [
 
 
 def sqltype(type_str: str) -> DuckDBPyType:
-    """A type by its name, such as `DECIMAL(9, 2)[]`. Raises errors.Error."""
+    """Parse a type name such as `DECIMAL(9, 2)[]`. Raises errors.Error."""
     with converter() as connection:
         return duck.guarded(lambda: connection.sqltype(type_str))

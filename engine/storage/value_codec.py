@@ -1,10 +1,11 @@
-"""Parameters of statements as bytes: every Python value that DuckDB's client takes, so that it is bound again.
+"""This module serializes statement parameters, which may be any Python value that DuckDB's client accepts.
 
-A value is one byte that says what it is, then its content; numbers are little-endian.
-`docs/specifications/log-format.md` has the table.
-Promises: what is read back is bound as the same DuckDB type and value. A datetime or time with a zone keeps its instant
-and its offset, not the name of the zone, which DuckDB does not keep either. Arrays of numpy come back as lists, which
-is how DuckDB takes them.
+A value is encoded as a type tag of one byte, followed by its content. Numbers are little-endian.
+`docs/specifications/log-format.md` lists the tags.
+
+A decoded value binds to the same DuckDB type and value as the original. A datetime or time with a time zone keeps its
+instant and offset but loses the zone's name, as it does in DuckDB. numpy arrays are decoded as lists, which is how
+DuckDB treats them.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ Parts = list[bytes]
 
 
 def write_value(parts: Parts, value: Any) -> None:
-    """Append the bytes of a value to `parts`. Raises errors.Error for one that DuckDB does not take either."""
+    """Append the encoding of a value to `parts`. Raises errors.Error for a value that DuckDB also rejects."""
     _WRITERS.get(type(value), _write_other)(parts, value)
 
 
@@ -52,7 +53,7 @@ def _write_int(parts: Parts, value: int) -> None:
 def _write_str(parts: Parts, value: str) -> None:
     try:
         data = value.encode()
-    except UnicodeEncodeError as error:  # Half of a surrogate pair.
+    except UnicodeEncodeError as error:  # The string has an unpaired surrogate.
         raise ProgrammingError(f"could not encode a string as UTF-8: {error}", sqlstate="22023") from None
     parts += (_LENGTH.pack(b"s", len(data)), data)
 
@@ -134,11 +135,11 @@ _WRITERS: dict[type, Callable[[Parts, Any], None]] = {
 
 
 def _write_other(parts: Parts, value: Any) -> None:
-    """A value of a class that is derived from a known one, or that DuckDB takes for one."""
-    if hasattr(value, "tolist"):  # numpy's arrays and scalars, of which DuckDB takes what Python has of them.
+    """Encode a value whose class derives from a supported type, or which DuckDB treats as such a type."""
+    if hasattr(value, "tolist"):  # DuckDB binds numpy arrays and scalars as their Python equivalents.
         write_value(parts, value.tolist())
         return
-    if type(value).__name__ in ("NaTType", "NAType"):  # pandas has these for NULL.
+    if type(value).__name__ in ("NaTType", "NAType"):  # These are pandas' NULL values.
         parts.append(b"N")
         return
     for known, writer in _WRITERS.items():
@@ -148,7 +149,8 @@ def _write_other(parts: Parts, value: Any) -> None:
     if isinstance(value, Mapping):
         _write_mapping(parts, value)
         return
-    if isinstance(value, duck.Value):  # Last: to ask for this class loads all of DuckDB's client.
+    # This check is last because accessing the class imports DuckDB's whole client.
+    if isinstance(value, duck.Value):
         _write_typed(parts, value)
         return
     raise NotSupportedError(
@@ -158,7 +160,7 @@ def _write_other(parts: Parts, value: Any) -> None:
 
 
 def read_value(data: bytes, at: int) -> tuple[Any, int]:
-    """The value whose bytes start at offset `at`, and where the next one starts. Raises LogDamagedError."""
+    """Decode the value at offset `at`, and return it with the next value's offset. Raises LogDamagedError."""
     reader = _READERS.get(data[at : at + 1])
     if reader is None:
         raise LogDamagedError(f"unknown kind of value {data[at : at + 1]!r} at byte {at}")

@@ -1,6 +1,7 @@
-"""Arrow's views of texts and bytes, as DuckDB makes them: the long values of a column lie in one buffer.
+"""This module rejects Arrow batches whose string or binary views may have overflowed.
 
-An offset into it has 31 bits, and DuckDB 2.0.1 lets it overflow without a word. Promises: such a batch is refused.
+DuckDB stores all long values of a view column in one buffer. An offset into that buffer has 31 bits, and DuckDB 2.0.1
+lets it overflow silently.
 """
 
 from __future__ import annotations
@@ -16,14 +17,17 @@ REACH_BYTES = 1 << 31
 
 
 def is_view(kind: pa.DataType) -> bool:
-    """Whether a column of this type is one of views."""
+    """Return whether the type is a string view or a binary view."""
     import pyarrow.types as kinds
 
     return bool(kinds.is_string_view(kind) or kinds.is_binary_view(kind))
 
 
 def within_reach(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """A batch of DuckDB's. Raises OperationalError (54000) if its views, also nested ones, cannot be trusted."""
+    """Return a batch from DuckDB unchanged, after checking its view columns, including nested ones.
+
+    Raises OperationalError (54000) if their offsets may have overflowed.
+    """
     if batch.get_total_buffer_size() < REACH_BYTES:
         return batch
     for field, column in zip(batch.schema, batch.columns, strict=True):

@@ -1,7 +1,7 @@
-"""The keys of a batch of rows on one shard, as sorted hashes: what the batch locks, and how a memtable finds it.
+"""This module represents a batch's keys on one shard as sorted hashes, for locking and memtable lookups.
 
-Rows are locked by their shard key, whose hash is therefore defined both for a column and for one value. Hashes that
-collide only make a transaction wait, or take a slower path.
+Rows are locked by their shard key, whose hash is therefore defined both for a column and for one value. A hash
+collision only makes a transaction wait or take a slower path.
 """
 
 from __future__ import annotations
@@ -24,10 +24,11 @@ _MULTIPLIER = 0x9E37_79B9_7F4A_7C15
 
 @dataclass(frozen=True, slots=True, eq=False)
 class BatchKeys:
-    """types: those of the shard key. shard_keys: the hashes of its values.
+    """A `BatchKeys` holds the hashed keys of a batch of rows.
 
-    unique: for each local key, the hashes that a key map has of its values. An upsert has None instead, because it
-    locks its shard keys against all other batches. Plain inserts may share shard keys.
+    `types` are the shard key's types, and `shard_keys` the hashes of its values. `unique` has the key map hashes of
+    each local key. It is None for an upsert, which locks its shard keys against all other batches. Plain inserts may
+    share shard keys.
     """
 
     types: tuple[KeyType, ...]

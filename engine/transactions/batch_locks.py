@@ -1,7 +1,7 @@
-"""The keys that batches have locked. An entry of the lock table for each would cost more than writing the rows.
+"""This module tracks the keys locked by batches. A lock table entry per key would cost more than the write.
 
-A transaction with batches on a shard holds one resource of its own there, `batch_of`. Whoever needs one of their keys
-waits for that resource, so timeouts and deadlock detection work as for any lock. This is not safe for threads.
+A transaction with batches on a shard holds one resource of its own there, `batch_of`. A transaction that needs one of
+their keys waits for that resource, so timeouts and deadlock detection work as for any lock. This is not thread-safe.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def batch_of(owner: str, rows: Resource) -> Resource:
-    """Return the resource for a transaction's batches. rows: that of a table's rows on a shard."""
+    """Return the resource for a transaction's batches. `rows` is the resource for a table's rows on a shard."""
     return ("batch", *rows[1:], owner)
 
 
@@ -31,9 +31,10 @@ def rows_of_batch(resource: Resource) -> Resource | None:
 
 
 class BatchLocks:
-    """held: by `rows` and transaction, the keys of its batches, where None stands for all keys.
+    """A `BatchLocks` records the keys that each transaction has locked in batches.
 
-    wanted: by transaction, the key for which it waits. Inserts that share a shard key could otherwise starve it.
+    `held` has these keys by `rows` resource and transaction, where None means all keys. `wanted` has the key that each
+    transaction is waiting for, because inserts that share a shard key could otherwise starve it.
     """
 
     def __init__(self, table: LockTable) -> None:
@@ -42,7 +43,7 @@ class BatchLocks:
         self.wanted: dict[str, Resource] = {}
 
     def blocker_of_key(self, owner: str, resource: Resource) -> Resource | None:
-        """Return what a transaction must wait for before it locks a resource, if that is a key in another's batch."""
+        """Return the resource to wait for if `resource` is a key in another transaction's batch, or else None."""
         for blocker, keys in self._of_others(owner, cast("Resource", resource[0])):
             if keys is None or keys.has(cast("Resource", resource[1])):
                 return blocker
@@ -55,7 +56,8 @@ class BatchLocks:
                 if keys is None or keys.overlaps(own):
                     return blocker
         singles = [(key, key) for key in self._table.held_by_others(owner)]
-        if not any(owner in owners for owners in self.held.values()):  # Otherwise they may be waiting for it.
+        # An owner that already holds batches does not queue behind the waiters, which may be waiting for it.
+        if not any(owner in owners for owners in self.held.values()):
             singles += [(key, turn_of(other)) for other, key in self.wanted.items()]
         for key, blocker in singles:
             found = wanted.get(cast("Resource", key[0]))

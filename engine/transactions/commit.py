@@ -1,12 +1,14 @@
-"""The commit of a transaction, on one shard or several, embedded or in a cluster.
+"""This module commits a transaction, on one shard or several, embedded or in a cluster.
 
-A commit appends its WAL record, waits for the earlier commits of its shards, waits until the record is durable,
-and applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task
-(`engine/tasks.py`), so one that has only write sets can run on an event loop (`wal_writer.py`).
-Promises: a transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order.
-A paused shard delays only the commits that write to it. A commit that is durable succeeds: if DuckDB fails to apply it,
-the supervisor has it replayed before anything is read.
-Leaves to others: durability (`commit_log.py`), checkpoints (`store.py`), replay (`recovery.py`).
+A commit appends its WAL record, waits for the earlier commits of its shards, waits until the record is durable, and
+applies it. Records appended during one fsync or quorum wait share the next one. A commit is a task (`engine/tasks.py`),
+so one that has only write sets can run on an event loop (`wal_writer.py`).
+
+A transaction commits on all its shards or on none. Each shard applies commits one at a time, in WAL order. A paused
+shard delays only the commits that write to it. A durable commit always succeeds: if DuckDB fails to apply it, the
+supervisor ensures that it is replayed before anything is read.
+
+See `commit_log.py` for durability, `store.py` for checkpoints, and `recovery.py` for replay.
 """
 
 from __future__ import annotations
@@ -32,17 +34,17 @@ if TYPE_CHECKING:
     from .writer import ShardWriter
 
 Applying = Callable[[Sequence[int]], AbstractContextManager[None]]
-"""Told which shards are about to change, for as long as they do."""
+"""This hook takes shard numbers and returns a context manager that is held while a commit changes those shards."""
 
 
 class ShardMutex:
-    """Its holder has a shard to itself: commits in progress have ended, and new ones wait before they are logged."""
+    """A `ShardMutex` gives exclusive use of a shard: running commits finish first, and new ones wait before logging."""
 
     def __init__(self, admission: threading.Condition) -> None:
         self.is_held = False
         self.admits_write_sets = False
         self.last_commit = Signal(is_set=True)
-        """It is set when the shard's most recently logged commit has ended."""
+        """This signal is set when the shard's most recently logged commit has ended."""
         self._admission = admission
 
     def __enter__(self) -> None:
@@ -57,7 +59,7 @@ class ShardMutex:
 
     @contextmanager
     def admitting_write_sets(self) -> Iterator[None]:
-        """For its holder: commits that only add to the shard's memtable go on inside the block, and end with it."""
+        """Admit memtable-only commits during the block, and wait for them on exit. The caller holds the mutex."""
         with self._admission:
             self.admits_write_sets = True
             self._admission.notify_all()
@@ -69,7 +71,7 @@ class ShardMutex:
             self.last_commit.wait()
 
     def excludes(self, writer: ShardWriter) -> bool:
-        """Whether a commit has to wait before it is logged."""
+        """Return whether the writer's commit has to wait before it is logged."""
         return self.is_held and not (self.admits_write_sets and writer.rows)
 
     def __exit__(self, *_: object) -> None:
@@ -80,7 +82,11 @@ class ShardMutex:
 
 @dataclass(slots=True)
 class _Commit:
-    """operations: by shard. earlier: the ends of the previous commits of its shards. error: what it has to raise."""
+    """A `_Commit` is the state of a commit in progress.
+
+    `operations` is keyed by shard. `earlier` signals the ends of the previous commits on these shards. `error` is the
+    exception that the commit must raise.
+    """
 
     wal: Wal | None
     transaction: Transaction
@@ -94,12 +100,12 @@ class _Commit:
 
     @property
     def is_in_memory(self) -> bool:
-        """Whether it has only write sets."""
+        """Return whether the commit consists only of write sets."""
         return all(writer.rows for writer in self.writers)
 
 
 class CommitPipeline:
-    """That of one database. Safe for threads."""
+    """The `CommitPipeline` orders, logs and applies the commits of one database. It is thread-safe."""
 
     def __init__(
         self, gate: CommitGate, applying: Applying, supervisor: Supervisor, memory: MemoryBudget
@@ -110,15 +116,15 @@ class CommitPipeline:
         self._applying = applying
         self._admission = threading.Condition(threading.Lock())
         self._latest = Signal(is_set=True)
-        """It is set when the most recently logged commit has ended."""
+        """This signal is set when the most recently logged commit has ended."""
         self._sequences = itertools.count(1)
 
     def new_mutex(self) -> ShardMutex:
-        """The mutex for a new shard."""
+        """Create the mutex for a new shard."""
         return ShardMutex(self._admission)
 
     def commit(self, wal: Wal | None, transaction: Transaction, writers: Sequence[ShardWriter]) -> Task[None]:
-        """Make the writes durable and visible. wal: None in memory. Raises errors.Error."""
+        """Make the writes durable and visible. `wal` is None for an in-memory database. Raises errors.Error."""
         transaction.enter("commit" if len(writers) == 1 else "decide")
         for writer in writers:
             if not writer.rows:
@@ -132,7 +138,7 @@ class CommitPipeline:
         except Error:
             raise
         except BaseException:
-            with self._admission:  # The WAL writer must not log it after all.
+            with self._admission:  # Keep the WAL writer from logging the commit later.
                 commit.error = error = OperationalError("a commit was interrupted")
             if commit.may_be_logged:  # No later record may overtake this one.
                 self._abandon(wal, writers, error)
@@ -172,7 +178,7 @@ class CommitPipeline:
         return interrupt
 
     def _try_finish(self, commit: _Commit) -> bool:
-        """Do `_finish`, or return False if that might have to wait."""
+        """Run `_finish` and return True, or return False if it might block."""
         return (
             commit.is_in_memory
             and (commit.wal is None or commit.wal.is_durable(commit.sequence))
@@ -180,7 +186,7 @@ class CommitPipeline:
         )
 
     def _finish_for_thread(self, commit: _Commit, woken: Signal) -> None:
-        """In the WAL writer: finish a commit if that needs no wait, and wake its thread."""
+        """Finish a commit on the WAL writer's thread if that cannot block, and wake the committing thread."""
         try:
             if commit.sequence and all(one.is_set for one in commit.earlier) and self._try_finish(commit):
                 commit.ended.set()
@@ -224,7 +230,10 @@ class CommitPipeline:
             writer.store.check()
 
     def _finish(self, commit: _Commit, number: int | None = None) -> None:
-        """Complete a logged commit that is next on all its shards. number: the gate's, if the caller is inside."""
+        """Complete a logged commit that is next on all its shards.
+
+        `number` is the commit's number if the caller is already inside the commit gate.
+        """
         wal, transaction, writers, sequence = commit.wal, commit.transaction, commit.writers, commit.sequence
         if wal is not None:
             wal.wait(sequence)
@@ -252,7 +261,7 @@ class CommitPipeline:
                     crashpoints.reach("decision-applied")
 
     def _abandon(self, wal: Wal | None, writers: Sequence[ShardWriter], error: Error) -> None:
-        """Leave a commit that may be logged to recovery."""
+        """Give up on a commit that may have been logged, and let recovery resolve it."""
         if wal is not None and wal.is_replicated:
             for writer in writers:  # The Raft log waits for this commit, so the node has to start again.
                 writer.store.fail(error)
@@ -260,7 +269,7 @@ class CommitPipeline:
 
 
 def _wait_for(commits: Iterable[Signal]) -> Task[KeyboardInterrupt | None]:
-    """Wait until these have ended. An interrupt is returned, because a logged commit has to finish."""
+    """Wait for commits to end. Return an interrupt instead of raising it, since a logged commit must finish."""
     interrupt = None
     for commit in commits:
         while not commit.is_set:

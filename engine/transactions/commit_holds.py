@@ -1,10 +1,9 @@
-"""Commits that wait for a moment, so that several databases can be read as of one.
+"""This module pauses commits briefly, so that a reader can take a consistent snapshot of several databases.
 
-Who reads several databases has each of them hold its commits, looks at all of them, and lets go.
-Promises: what nobody lets go goes on when its time is over; who let it go later learns that a commit was faster.
-Neither those who hold nor those who commit starve. Safe for threads.
-Leaves to others: the order in which databases are held, without which two readers could wait for each other
-(`distributed/consistent_snapshot.py`).
+The reader pauses the commits of each database, takes its snapshots, and releases the pauses. A pause that is not
+released expires, and a late release reports whether a commit has begun meanwhile. Neither readers nor commits starve.
+
+`distributed/consistent_snapshot.py` orders the databases, so that two readers cannot wait for each other.
 """
 
 from __future__ import annotations
@@ -22,11 +21,11 @@ _BUSY_S = 0.005
 
 
 class Hold:
-    """Of one reader, who has it until he lets go."""
+    """A `Hold` identifies one reader's pause of commits until the reader releases it."""
 
 
 class CommitHolds:
-    """Those of one database. clock: in seconds."""
+    """This class tracks the commit pauses of one database. It is thread-safe. `clock` returns seconds."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
@@ -34,12 +33,12 @@ class CommitHolds:
         self._changed = threading.Condition(self._lock)
         self._committed_s = -math.inf
         self._held: dict[Hold, float] = {}
-        """With the time at which each is over."""
+        """This maps each pause to its expiry time."""
         self._inside = 0
         self._waiting = 0
 
     def committing(self, commit: Task[None]) -> Task[None]:
-        """Run a commit as soon as nobody holds."""
+        """Run a commit as soon as no pause is in effect."""
         if not self._enter(waits=False):
             yield BLOCKING
             self._enter(waits=True)
@@ -62,7 +61,7 @@ class CommitHolds:
             return True
 
     def watch(self) -> Hold:
-        """Return a hold that delays no commit, and only tells whether one has begun.
+        """Return a token that delays no commit, and only detects whether one has begun.
 
         Raises LockTimeoutError if commits are so frequent that one probably will.
         """
@@ -73,13 +72,13 @@ class CommitHolds:
             return held
 
     def hold(self, duration_s: float) -> Hold:
-        """Let no commit begin, and return when those are through that have begun.
+        """Block new commits for `duration_s`, and return once the commits in progress have finished.
 
-        Raises LockTimeoutError if that takes longer than the hold would last.
+        Raises LockTimeoutError if they take longer than `duration_s`.
         """
         ends_s = self._clock() + duration_s
         with self._changed:
-            # Who waits behind an earlier hold goes first.
+            # Commits that are waiting for an earlier pause go first.
             self._wait_until(lambda: not self._waiting, ends_s)
             held = Hold()
             self._held[held] = ends_s
@@ -92,19 +91,19 @@ class CommitHolds:
             return held
 
     def renew(self, held: Hold, duration_s: float) -> bool:
-        """Hold on for so long from now, or return False if a commit was faster."""
+        """Extend a pause to `duration_s` from now. Return False if a commit has already broken it."""
         with self._changed:
             if held in self._held:
                 self._held[held] = self._clock() + duration_s
             return held in self._held
 
     def let_go(self, held: Hold) -> bool:
-        """Let commits go on. False if one has begun since, as the time was over."""
+        """Release a pause. Return False if it had expired and a commit has begun since."""
         with self._changed:
             return self._let_go(held)
 
     def forget(self) -> None:
-        """Commits are made elsewhere from now on, where nobody holds them: no hold is whole, whatever comes later."""
+        """Invalidate all pauses, because commits now happen on another node, where they are not paused."""
         with self._changed:
             self._held.clear()
             self._changed.notify_all()

@@ -1,4 +1,4 @@
-"""The WAL as transactions see it: a local file (`local_wal.py`) or a Raft log (`replication/shard_log.py`)."""
+"""This module defines the WAL interface of a local file (`local_wal.py`) or Raft log (`replication/shard_log.py`)."""
 
 from __future__ import annotations
 
@@ -10,21 +10,24 @@ from ..tasks import Task, Wake
 
 
 class CommitLog(Protocol):
-    """One shard's part of the WAL. Records of other shards come between its own."""
+    """A `CommitLog` is one shard's view of the WAL, in which its records are interleaved with other shards'."""
 
     @property
     def last_sequence(self) -> int:
-        """The sequence of the shard's last record."""
+        """Return the sequence number of the shard's last record."""
 
     @property
     def size_bytes(self) -> int:
-        """The size of the shard's operations since its last checkpoint."""
+        """Return the size of the shard's operations since its last checkpoint."""
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """Add OPERATIONS or an ABORT, not yet durable; its sequence. Raises errors.Error, and then adds nothing."""
+        """Append an OPERATIONS or ABORT record, not yet durably, and return its sequence number.
+
+        Raises errors.Error, in which case nothing is appended.
+        """
 
     def read(self, sequence: int) -> Entry:
-        """OPERATIONS of a transaction that has not ended."""
+        """Read back an OPERATIONS record of a transaction that is still open."""
 
     def prepare_checkpoint(self) -> None:
         """Raise OperationalError unless all that the shard has applied is durable, and the disk has space for it.
@@ -33,29 +36,33 @@ class CommitLog(Protocol):
         """
 
     def checkpointed(self, applied: int) -> None:
-        """The shard's file has all that was prepared, up to this commit. The caller holds the shard's mutex."""
+        """Record that the prepared checkpoint is complete up to commit `applied`.
+
+        The caller holds the shard's mutex.
+        """
 
 
 class Wal(Protocol):
-    """One log for all shards. is_replicated: whether it is a `ClusterLog`."""
+    """A `Wal` is the log that all shards share. `is_replicated` is true for a `ClusterLog`."""
 
     is_replicated: bool
 
     def shard_log(self, number: int) -> CommitLog:
-        """The log as a shard sees it."""
+        """Return a shard's view of the WAL."""
 
     def append_commit(
         self, transaction: str, operations: Mapping[int, bytes], modes: Collection[str], /
     ) -> int:
-        """Add a commit record; its sequence, for `wait`. Raises errors.Error, and then adds nothing.
+        """Append a commit record, and return its sequence number for `wait`.
 
-        operations: by shard. modes: the replication modes of the tables written.
+        `operations` is keyed by shard, and `modes` are the replication modes of the tables written. Raises
+        errors.Error, in which case nothing is appended.
         """
 
     def log_and_wake(self, append: Callable[[], int], size_bytes: int, wake: Wake, /) -> None:
-        """Have a commit appended and made durable without blocking the caller, and then call back.
+        """Append a commit and make it durable without blocking the caller, and then call `wake`.
 
-        append: returns the sequence, or 0. The callback also comes if that was not called, or anything has failed.
+        `append` returns the sequence number, or 0. `wake` is called even if `append` was not, or if anything failed.
         """
 
     def is_durable(self, sequence: int) -> bool:
@@ -69,11 +76,11 @@ class Wal(Protocol):
         """
 
     def applied(self, sequence: int) -> None:
-        """A commit is visible on all its shards."""
+        """Record that a commit is visible on all its shards."""
 
 
 class ClusterLog(Wal, Protocol):
     """A WAL that other nodes replicate."""
 
     def acknowledge(self, sequence: int, modes: Collection[str]) -> Task[None]:
-        """Return when as many nodes have what is committed up to a sequence as these modes ask for."""
+        """Wait until the commits up to `sequence` have reached as many nodes as the replication `modes` require."""

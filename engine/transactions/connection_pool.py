@@ -9,7 +9,7 @@ from ..storage import duck, settings, shard
 
 
 class ConnectionPool:
-    """Its connections have the settings with which the WAL is replayed. It is safe for threads."""
+    """This thread-safe pool lends connections that have the settings with which the WAL is replayed."""
 
     def __init__(self, instance: duck.Connection, number: int) -> None:
         self._instance = instance

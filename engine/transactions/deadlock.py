@@ -1,10 +1,10 @@
-"""Deadlocks: circles of sessions that wait for each other, found in a lock table, and who gives way.
+"""This module finds cycles in the lock table's wait-for graph, and chooses the deadlock victim.
 
-The edges are those of the table at this moment: from a waiting request to every session that it waits for. A circle can
-only close when somebody begins to wait, so looking for one that leads back to the new request finds all there are.
-Promises: a request is named as a victim only while every edge of its circle exists; the victim is the youngest
-transaction of the circle, by its globally unique id.
-Leaves to others: making the victim raise (`waiting.py`), rolling it back (whoever runs the transaction).
+An edge leads from a waiting request to every session that currently blocks it. A cycle can form only when a request
+starts to wait, so searching from each new request finds all cycles.
+
+A request is chosen as the victim only while every edge of its cycle exists. The victim is the cycle's youngest
+transaction, by globally unique ID. `waiting.py` raises the victim's error, and the transaction's owner rolls it back.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .locks import LockTable, Mode, Request, Resource
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """One of a circle. statement: what it was running. blocker: the transaction of the circle that it waited for."""
+    """A `Wait` is one edge of a deadlock: `transaction`, running `statement`, waited for the transaction `blocker`."""
 
     transaction: str
     statement: str
@@ -29,7 +29,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Deadlock:
-    """A deadlock that was resolved. at: seconds since 1970. victim: the transaction that gave way."""
+    """A `Deadlock` records a cycle that was resolved at Unix time `at` by aborting the transaction `victim`."""
 
     at: float
     victim: str
@@ -37,8 +37,9 @@ class Deadlock:
 
 
 def find_circle(table: LockTable, start: Request) -> list[Request] | None:
-    """A shortest circle of waits that leads from a request back to its session: each waits for the next one's session,
-    and the last one for the first's. None if there is none.
+    """Return a shortest cycle of waits from a request back to its own session, or None.
+
+    Each request in the result waits for the next one's session, and the last waits for the first one's.
     """
     came_from: dict[Request, Request] = {}
     seen = {start.session}
@@ -65,7 +66,7 @@ def _path(came_from: dict[Request, Request], last: Request) -> list[Request]:
 
 
 def still_exists(table: LockTable, circle: list[Request]) -> bool:
-    """Whether each of them still waits for the next one's session."""
+    """Return whether each request of a cycle still waits for the next one's session."""
     return all(
         table.is_waiting(request) and any(other.session == next_.session for other in table.blockers(request))
         for request, next_ in pairwise([*circle, circle[0]])
@@ -73,12 +74,12 @@ def still_exists(table: LockTable, circle: list[Request]) -> bool:
 
 
 def youngest(circle: list[Request]) -> Request:
-    """The request whose transaction gives way."""
+    """Return the request of the youngest transaction, which is the victim."""
     return max(circle, key=lambda request: request.transaction)
 
 
 def record(circle: list[Request], statement: Callable[[str], str], at: float) -> Deadlock:
-    """What to remember of it. statement: what a transaction is running, by its id. at: seconds since 1970."""
+    """Build the record of a deadlock at Unix time `at`. `statement` maps a transaction ID to its running SQL."""
     waits = tuple(
         Wait(
             request.transaction,

@@ -1,7 +1,7 @@
-"""`MappedKey.hash_of` without a query, which costs as much as a whole small batch.
+"""This module computes `MappedKey.hash_of` in Python, because a query costs as much as a whole small batch.
 
-It takes columns of integers and UUIDs, and single values that may also be texts. DuckDB does not promise its hash,
-so each list of types is compared with DuckDB's results before it is used.
+It supports columns of integers and UUIDs, and single values that may also be strings. DuckDB does not guarantee a
+stable hash, so each combination of types is checked against DuckDB's results before it is used.
 """
 
 from __future__ import annotations

@@ -1,10 +1,10 @@
-"""Indexes on expressions that may fail for a row: whether they take what a transaction has written.
+"""This module checks a transaction's rows against indexes whose expressions may fail.
 
-DuckDB evaluates the expressions of an index when it commits, unless the index is unique: then with the statement. By
-then the log has the change. A row for which `CAST(s AS INTEGER)` fails would be committed, and could never be shown.
-Promises: such a row is refused with DuckDB's own error, before any log has the commit. Tables without such indexes cost
-nothing.
-Leaves to others: when this is asked (`transactions.py`), rows that a log has all the same (`recovery.py`).
+DuckDB evaluates the expressions of a non-unique index only at commit, when the write is already in the WAL. A row for
+which `CAST(s AS INTEGER)` fails would then be committed, but could never be applied. The check rejects such a row with
+DuckDB's own error before the commit is logged, and costs nothing for tables without such indexes.
+
+`transactions.py` decides when to check, and `recovery.py` handles failing rows that were logged anyway.
 """
 
 from __future__ import annotations
@@ -24,13 +24,15 @@ from .transaction import Transaction
 from .writer import ShardWriter
 
 _SURE = frozenset({"lower", "upper", "trim", "ltrim", "rtrim"})
-"""Functions that have a value for whatever they are given: the most common ones in indexes."""
+"""These functions never fail, and are the most common ones in indexes."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExpressionIndex:
-    """One on a shard. schema, table, name: as DuckDB has them. keys: what it is on, as a list in SQL. where: the
-    condition for rows that may be new."""
+    """An `ExpressionIndex` describes an index on shard `number`, with its names as DuckDB spells them.
+
+    `keys` is the SQL list of indexed expressions, and `where` selects the rows that may be new.
+    """
 
     number: int
     schema: str
@@ -41,12 +43,12 @@ class ExpressionIndex:
 
     @property
     def rows(self) -> Resource:
-        """What stands for the rows that it is on."""
+        """Return the lock resource for the indexed table's rows on this shard."""
         return rows_on((self.schema.lower(), self.table.lower()), self.number)
 
     @property
     def qualified(self) -> str:
-        """Its full name."""
+        """Return the fully qualified name of the index."""
         return shard.qualified(self.number, self.schema, self.name)
 
     @property
@@ -54,7 +56,7 @@ class ExpressionIndex:
         return shard.qualified(self.number, self.schema, self.table)
 
     def check(self, connection: duck.Connection) -> None:
-        """Raise DuckDB's error if a row that the open transaction has written has no place in the index."""
+        """Raise DuckDB's error if an index expression fails for a row that the open transaction wrote."""
         values = f"system.main.max(system.main.hash({self.keys}))"
         try:
             duck.rows(connection, f"SELECT {values} FROM {self._table} WHERE {self.where}")
@@ -65,18 +67,18 @@ class ExpressionIndex:
             raise
 
     def refuses(self, connection: duck.Connection) -> bool:
-        """Whether `check` would raise, without ending the transaction."""
+        """Return whether `check` would raise, without aborting the transaction."""
         failed = f"TRY(system.main.hash({self.keys})) IS NULL"
         return bool(
             duck.rows(connection, f"SELECT 1 FROM {self._table} WHERE {self.where} AND {failed} LIMIT 1")
         )
 
     def on(self, number: int) -> ExpressionIndex:
-        """The same index on another shard."""
+        """Return the same index on another shard."""
         return replace(self, number=number)
 
     def is_defined_by(self, sql: str) -> bool:
-        """Whether a statement makes, drops or describes it."""
+        """Return whether a statement creates, drops or comments on this index."""
         verb, *words = _first_words(sql)
         return (
             verb in ("CREATE", "DROP", "COMMENT")
@@ -86,9 +88,9 @@ class ExpressionIndex:
 
 
 class ExpressionIndexes:
-    """Those of a database that may refuse a row. Safe for threads.
+    """This thread-safe cache lists the indexes of a database that may reject a row.
 
-    version: gives another number whenever definitions have changed. ddl_lock: is held while DDL changes shards.
+    `version` returns a different number after every schema change. `ddl_lock` is held while DDL changes the shards.
     """
 
     def __init__(
@@ -100,9 +102,9 @@ class ExpressionIndexes:
         self._known: tuple[int, Mapping[Hashable, Sequence[ExpressionIndex]]] = (-1, {})
 
     def written(self, transaction: Transaction) -> Sequence[ExpressionIndex]:
-        """Those on tables of which a transaction may have written rows. Raises errors.Error."""
+        """Return the indexes on the tables that a transaction may have written. Raises errors.Error."""
         if not transaction.locked:
-            return ()  # It changes definitions, and DuckDB may not be able to list its indexes meanwhile.
+            return ()  # The transaction runs DDL, during which DuckDB may be unable to list indexes.
         known = self._current()
         if not known:
             return ()
@@ -110,11 +112,11 @@ class ExpressionIndexes:
         return [index for whole in locked for index in known.get(whole, ())]
 
     def on(self, number: int) -> Sequence[ExpressionIndex]:
-        """Those on a shard. Raises errors.Error."""
+        """Return the indexes on a shard. Raises errors.Error."""
         return [index for found in self._current().values() for index in found if index.number == number]
 
     def forget(self) -> None:
-        """A shard has other indexes than it had with this version."""
+        """Invalidate the cache, because a shard's indexes have changed without a new version."""
         self._known = (-1, {})
 
     def _current(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:
@@ -141,7 +143,7 @@ class ExpressionIndexes:
 
 
 def expression_indexes(connection: duck.Connection, number: int | None = None) -> list[ExpressionIndex]:
-    """Those on a shard, or for None on all, that may refuse a row when DuckDB commits. Raises errors.Error."""
+    """Return the indexes that may reject a row at commit, on one shard or (None) on all. Raises errors.Error."""
     found = duck.rows(
         connection,
         "SELECT database_name, schema_name, table_name, index_name, sql FROM system.main.duckdb_indexes()"
@@ -161,12 +163,12 @@ def expression_indexes(connection: duck.Connection, number: int | None = None) -
 
 
 def indexes_refusing(connection: duck.Connection, number: int) -> list[ExpressionIndex]:
-    """Those of a shard that do not take what the open transaction has written there. Raises errors.Error."""
+    """Return the indexes of a shard that reject a row written by the open transaction. Raises errors.Error."""
     return [index for index in expression_indexes(connection, number) if index.refuses(connection)]
 
 
 def makes_index(sql: str) -> bool:
-    """Whether a statement is a CREATE INDEX."""
+    """Return whether a statement is a CREATE INDEX."""
     verb, *words = _first_words(sql)
     return verb == "CREATE" and "INDEX" in words
 
@@ -176,12 +178,12 @@ def _first_words(sql: str) -> list[str]:
 
 
 def check_indexes_made(writer: ShardWriter) -> None:
-    """Raise the error of an index that does not take the rows of a table with which its transaction has made it."""
+    """Raise if an index rejects the rows of a table that was created with it in the writer's transaction."""
     _check(writer, expression_indexes(writer.connection, writer.number))
 
 
 def check_new_rows(writers: Mapping[int, ShardWriter], indexes: Iterable[ExpressionIndex]) -> None:
-    """Raise the error of an index that does not take what these have written; its writer is rolled back then."""
+    """Raise if an index rejects a row that one of the writers wrote, and roll that writer back."""
     by_shard: dict[int, list[ExpressionIndex]] = {}
     for index in indexes:
         by_shard.setdefault(index.number, []).append(index)
@@ -193,7 +195,7 @@ def check_new_rows(writers: Mapping[int, ShardWriter], indexes: Iterable[Express
 def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
     own = settings.deviating(writer.connection)
     try:
-        with settings.in_force(writer.connection, (), own):  # Those with which indexes are made.
+        with settings.in_force(writer.connection, (), own):  # Use the settings with which indexes are built.
             for index in indexes:
                 index.check(writer.connection)
     except Error:
@@ -203,7 +205,7 @@ def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
 
 
 def _keys(sql: str) -> list[Lexeme]:
-    """What a CREATE INDEX that DuckDB has written has between its outer parentheses."""
+    """Return the lexemes between the outer parentheses of a CREATE INDEX generated by DuckDB."""
     lexemes = significant(sql)
     opening = next(at for at, lexeme in enumerate(lexemes) if lexeme.text == "(")
     closing = matching_parenthesis(lexemes, opening)
@@ -212,7 +214,7 @@ def _keys(sql: str) -> list[Lexeme]:
 
 
 def _may_fail(keys: Sequence[Lexeme]) -> bool:
-    """Whether there is more than columns, their fields, and functions that never fail."""
+    """Return whether the keys contain anything but columns, their fields, and functions that never fail."""
     shape = "".join(
         lexeme.text
         if lexeme.kind is Kind.SYMBOL
@@ -227,6 +229,6 @@ def _may_fail(keys: Sequence[Lexeme]) -> bool:
 
 
 def _new_rows(connection: duck.Connection, table: str) -> str:
-    """The condition for rows that the running transaction has added, or for all where a column has that name."""
+    """Return a condition for the open transaction's new rows, or for all rows if a column is named `rowid`."""
     is_taken = "SELECT 1 FROM system.main.pragma_table_info(?) WHERE system.main.lower(name) = 'rowid'"
     return "true" if duck.rows(connection, is_taken, [table]) else f"rowid >= {duck.FIRST_NEW_ROW}"

@@ -8,7 +8,7 @@ REOPEN = "Check the disk and its free space, then reopen the database. Committed
 
 
 def outcome_unknown(error: Error) -> Error:
-    """The error of a commit of which nobody knows whether it is on the disk."""
+    """Return the error for a commit that may or may not have reached the disk."""
     return OperationalError(
         f"disk failure while writing the commit: {error.message}",
         sqlstate="40003",
@@ -18,4 +18,4 @@ def outcome_unknown(error: Error) -> Error:
 
 
 class MemtablePinnedError(Exception):
-    """A reader that does not wait needs writes that a checkpoint or a compaction step keeps out of DuckDB."""
+    """A non-blocking reader needs memtable rows that cannot be flushed during a checkpoint or compaction step."""

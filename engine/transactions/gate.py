@@ -1,9 +1,10 @@
-"""The gate between commits and snapshots: two rooms of which only one is open.
+"""This module implements the commit gate, which admits either commits or snapshots, but never both at once.
 
-A commit makes its changes visible on one shard after another; a snapshot looks at one shard after another. While one
-kind is inside, the other waits, so that a snapshot shows a commit on all of its shards or on none, and shows no commit
-without those that ended before it began. Any number of commits, or any number of snapshots, are inside at once.
-Promises: neither kind starves. Waiting is short: nobody waits for a disk, a lock or a user inside.
+Commits become visible one shard at a time, and snapshots are taken one shard at a time. Because the two exclude each
+other, a snapshot sees a commit on all of its shards or on none, and also sees every commit that ended before that one
+began. Any number of commits, or any number of snapshots, may be inside together.
+
+Neither kind starves. Waits are short, because no thread inside waits for a disk, a lock or a client.
 """
 
 from __future__ import annotations
@@ -22,11 +23,12 @@ class _Room(IntEnum):
 
 
 class CommitGate:
-    """Safe for threads.
+    """The `CommitGate` keeps commits and snapshots apart. It is thread-safe.
 
-    show, show_now: have DuckDB show all that is committed on some shards, or for None on all. A snapshot calls the
-    first before it keeps anybody waiting, and inside the second, which waits for no commit, for what came meanwhile:
-    nothing can come then. is_held_up: whether the second would wait for a checkpoint; then the snapshot begins anew.
+    `show` and `show_now` flush the committed writes of the given shards (None for all) to DuckDB. A snapshot calls
+    `show` before it enters the gate. Inside, where no commit can arrive, it calls `show_now` for the remainder, which
+    must not wait for a commit. `is_held_up` returns whether `show_now` would wait for a checkpoint, in which case the
+    snapshot starts over.
     """
 
     def __init__(
@@ -46,12 +48,12 @@ class CommitGate:
 
     @property
     def commits(self) -> int:
-        """How many commits have begun so far. With the same number at two moments, no commit has begun in between."""
+        """Return the number of commits begun so far. If two calls agree, no commit began between them."""
         return self._commits
 
     @property
     def quiet(self) -> bool:
-        """Whether no commit is being made visible now."""
+        """Return whether no commit is currently being made visible."""
         return self._open is not _Room.COMMITS or not self._inside
 
     def try_commit(self, apply: Callable[[int], None]) -> bool:
@@ -68,7 +70,7 @@ class CommitGate:
 
     @contextmanager
     def committing(self) -> Iterator[int]:
-        """While a commit makes its changes visible. Gives its number: later commits have greater ones."""
+        """Hold the gate while a commit makes its writes visible. Yield the commit's number, which always increases."""
         number = self._enter(_Room.COMMITS)
         try:
             yield number
@@ -77,9 +79,9 @@ class CommitGate:
 
     @contextmanager
     def snapshot(self, numbers: Collection[int] | None = None) -> Iterator[int]:
-        """While a snapshot looks at these shards, or for None at all. Gives the number of the last commit in it.
+        """Hold the gate for a snapshot of these shards (None for all), and yield the number of its last commit.
 
-        Raises errors.Error if one of them cannot show what is committed.
+        Raises errors.Error if a shard's committed writes cannot be flushed.
         """
         while True:
             self._show(numbers)
@@ -113,7 +115,11 @@ class CommitGate:
         return self._commits
 
     def _may_enter(self, room: _Room, other: _Room) -> bool:
-        """An empty gate is for whom it was opened; a newcomer does not join others while the other room waits."""
+        """Return whether a thread of this kind may enter.
+
+        An empty gate prefers the kind that it was opened for. A newcomer does not join an occupied gate while the other
+        kind is waiting.
+        """
         if self._open is room:
             return not self._waiting[other] or not self._inside
         return not self._inside and not self._waiting[other]

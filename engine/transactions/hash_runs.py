@@ -36,7 +36,7 @@ _GROWTH = 4
 
 @dataclass(frozen=True, slots=True)
 class HashRuns:
-    """The runs of each segment, longest first."""
+    """A `HashRuns` holds the sorted runs of each segment, longest first."""
 
     segments: Mapping[int, tuple[Words, ...]] = field(default_factory=dict)
 
@@ -115,6 +115,7 @@ def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
 
 
 def _stored(run: Words, scratch: Path | None) -> Words:
+    """Move a large run to a memory-mapped scratch file, and return a small run as it is."""
     if len(run) >= _MAPPED_ROWS:
         # A full disk must not stop the DELETE that would make room, so the run then stays on the heap.
         with suppress(OSError), tempfile.TemporaryFile(dir=scratch) as file:

@@ -1,8 +1,8 @@
-"""Ids of transactions: text that is unique among all nodes and all times, and sorts by age.
+"""This module generates transaction IDs, which are unique across nodes and time, and sort by age.
 
-An id is `<nanoseconds since 1970, 16 hex digits>-<node, 4>-<counter, 8>`: the younger of two is the greater, by text.
-Promises: `next` is safe for threads, and never goes back where the clock does. A counter that begins anywhere keeps
-ids apart even from those of an earlier process of the node whose clock was ahead.
+An ID is `<Unix time in nanoseconds, 16 hex digits>-<node, 4>-<counter, 8>`, so the younger of two IDs is the greater
+string. `next` is thread-safe, and monotonic even if the clock goes back. The counter starts at a random value, which
+avoids collisions with an earlier process of the node whose clock was ahead.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from collections.abc import Callable
 from typing import NewType
 
 TransactionId = NewType("TransactionId", str)
-"""30 characters of ASCII."""
+"""A transaction ID has 30 ASCII characters."""
 
 _COUNTERS = 1 << 32
 
 
 class TransactionIds:
-    """Makes the ids of one node. node: 0 to 65535. clock_ns: nanoseconds since 1970."""
+    """This class generates the IDs of one node, numbered 0 to 65535. `clock_ns` returns Unix time in nanoseconds."""
 
     def __init__(self, node: int = 0, clock_ns: Callable[[], int] = time.time_ns) -> None:
         self._node = node
@@ -30,7 +30,7 @@ class TransactionIds:
         self._lock = threading.Lock()
 
     def next(self) -> TransactionId:
-        """A new id, greater than every one before it."""
+        """Return a new ID that is greater than all earlier ones."""
         with self._lock:
             self._last_ns = now_ns = max(self._last_ns + 1, self._clock_ns())
             self._counter = counter = (self._counter + 1) % _COUNTERS

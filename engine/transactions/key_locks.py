@@ -1,8 +1,7 @@
-"""Locks on the values of unique and foreign keys, which are no rows of any shard.
+"""This module locks the values of unique and foreign keys, as opposed to the rows of a shard.
 
-Promises: they last to the end of the transaction. One on a snapshot gets SerializationError for a value of which the
-snapshot does not show all that matters.
-Leaves to others: who takes which (`gateway/constraints/checks.py`).
+The locks last until the transaction ends. A transaction that reads from a snapshot gets SerializationError if a
+relevant write to a value is missing from that snapshot. `gateway/constraints/checks.py` decides which locks to take.
 """
 
 from __future__ import annotations
@@ -28,19 +27,19 @@ _REFERRED = "referred"
 
 
 class Purpose(StrEnum):
-    """Why values are locked."""
+    """A `Purpose` is the reason for locking key values."""
 
     UNIQUE = "unique"
-    """They come to a unique key."""
+    """The values are being added to a unique key."""
     REFERRED = "referred"
-    """Rows are about to refer to them; such locks are shared."""
+    """Rows are about to reference the values. These locks are shared."""
     TAKEN = "taken"
-    """They leave a table to which rows may refer."""
+    """The values are being removed from a referenced table."""
 
 
 @dataclass(frozen=True, slots=True)
 class ValueLock:
-    """table: the key of the table that has the values. name: of its constraint or columns. values: None for all."""
+    """A `ValueLock` requests `values` (None for all) of the constraint or columns `name` of `table`."""
 
     purpose: Purpose
     table: tuple[str, str]
@@ -49,12 +48,12 @@ class ValueLock:
 
     @property
     def whole(self) -> Resource:
-        """The resource that stands for all values."""
+        """Return the resource that stands for all values."""
         return ("unique", *self.table, self.name) if self.purpose is Purpose.UNIQUE else ("keys", *self.table)
 
     @property
     def parts(self) -> Sequence[Value | None]:
-        """What is locked under `whole`, in an order that all transactions share."""
+        """Return the values to lock under `whole`, in an order that all transactions share."""
         if self.values is None:
             return [None]
         return [one if self.purpose is Purpose.UNIQUE else (self.name, *one) for one in sorted(self.values)]
@@ -63,13 +62,13 @@ class ValueLock:
 def acquire(
     shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: IfTaken
 ) -> bool:
-    """Take the locks; False if one is skipped. Raises errors.Error."""
+    """Acquire the locks, and return False if one of them is skipped. Raises errors.Error."""
     locks, whole, referring = shared.locks, lock.whole, (_REFERRED, *lock.table)
     take = partial(locks.acquire, transaction.id, timeout_s=timeout_s, wait=wait)
     is_shared = lock.purpose is Purpose.REFERRED
     mode = Mode.SHARED if is_shared else Mode.EXCLUSIVE
     intention = Mode.INTENTION_SHARED if is_shared else Mode.INTENTION_EXCLUSIVE
-    # Under these, others have noted what a snapshot must show.
+    # Other transactions record under these resources the writes that the snapshot must include.
     unseen = [whole, referring] if lock.purpose is Purpose.TAKEN else [whole]
     for value in lock.parts:
         resource = whole if value is None else (whole, value)
@@ -89,7 +88,7 @@ def acquire(
 
 
 def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | None) -> None:
-    """Wait for whoever is in the way of a shared lock, and keep nothing. Raises errors.Error."""
+    """Wait for the transactions that block a shared lock, without keeping the lock. Raises errors.Error."""
     parts = [((lock.whole, value), Mode.SHARED) for value in lock.parts if value is not None]
     for resource, mode in [(lock.whole, Mode.INTENTION_SHARED), *parts]:
         locks.acquire(owner, resource, mode, timeout_s=timeout_s)
@@ -97,7 +96,7 @@ def await_shared(locks: Locks, owner: str, lock: ValueLock, timeout_s: float | N
 
 
 def referred(resource: Resource, mode: Mode) -> Locked | None:
-    """What `Transaction.locked` has for a lock on referred values; None for any other lock."""
+    """Return the `Transaction.locked` entry for a lock on referenced values, or None for any other lock."""
     whole, value = (resource[0], resource[1]) if isinstance(resource[0], tuple) else (resource, None)
     if whole[0] != "keys" or mode not in (Mode.SHARED, Mode.SHARED_INTENTION_EXCLUSIVE):
         return None

@@ -1,7 +1,7 @@
-"""From the equalities of a statement to the hashes that a key map is asked for.
+"""This module turns a statement's equality conditions into key map lookups.
 
-A map finds identical values. SQL's `=` may also match others, under a collation or when it casts the column, and then
-no map is used.
+A map finds only identical values. SQL's `=` may also match different ones, under a collation or when it casts the
+column, and then no map is used.
 """
 
 from __future__ import annotations
@@ -31,9 +31,10 @@ def find_candidates(
     deviating: Callable[[], Settings],
     tick: int | None,
 ) -> list[Candidates]:
-    """Return the rows of each shard that may satisfy equalities, or nothing if a scan is needed. Raises errors.Error.
+    """Return each shard's candidate rows for the equalities, or [] if a scan is needed. Raises errors.Error.
 
-    deviating: gives the reader's settings. tick: as in `TableMaps.as_of`, or None if it takes its snapshot afterwards.
+    `deviating` returns the reader's non-default settings. `tick` is as in `TableMaps.as_of`, or None if the reader
+    takes its snapshot afterwards.
     """
     maps = [found for one in shards if (found := one.of(table)) is not None]
     try:
@@ -55,7 +56,7 @@ def find_candidates(
 
 
 def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
-    """Return a key of which the equalities leave few values. Raises errors.Error."""
+    """Return a key that the equalities restrict to a few values, or None. Raises errors.Error."""
     for key in maps.keys:
         if key.is_plain and 0 < prod(len(equal.get(name, ())) for name in key.columns) <= LISTED_ROWIDS:
             return None if "VARCHAR" in key.types and maps.is_collated else key
@@ -65,9 +66,10 @@ def key_for(maps: TableMaps, equal: Equalities) -> MappedKey | None:
 def wanted_hashes(
     connection: duck.Connection, key: MappedKey, equal: Equalities, parameters: Parameters, source: str = ""
 ) -> list[int] | None:
-    """Return the hashes of those values, or None if they are many or others may match. Raises errors.Error.
+    """Return the hashes of the key values that the equalities allow. Raises errors.Error.
 
-    connection: has the statement's settings. source: the relation whose columns the values may be.
+    Return None if there are too many, or if other values may match too. `connection` must have the statement's
+    settings. The values may refer to columns of the relation `source`.
     """
     hashes = (
         f"CASE WHEN {' AND '.join(map(_is_exact, values, key.types))} THEN {key.hash_of(values)} END"

@@ -1,4 +1,4 @@
-"""Key maps: which rows of a shard may have a value of a key. They take the place of DuckDB's in-memory index.
+"""A key map finds the rows of a shard that may have a key value. It replaces DuckDB's in-memory index.
 
 A map is derived from the rows when a lookup first needs it, and is never logged, replicated or backed up. It *covers*
 the rowids below some number, and only ever narrows a scan: the caller reads the candidates and all uncovered rows, and
@@ -10,8 +10,8 @@ Four rules prevent that:
 3. A checkpoint frees the rowids of a deleted tail for reuse, so `after_checkpoint` uncovers them before any write.
 4. DDL on a table drops its maps.
 
-A map may lack rows that were deleted before it was extended. An older snapshot therefore needs `as_of`, except for
-rows that its transaction has locked. All classes are safe for threads, and their methods raise errors.Error.
+A map may lack rows that were deleted before it was extended. An older snapshot therefore needs `as_of`, except for rows
+that its transaction has locked. All classes are thread-safe, and their methods raise errors.Error.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ if TYPE_CHECKING:
     from .hash_runs import HashRuns, Words
 
 SMALL_ROWS = 8192
-"""DuckDB scans a key of so many rows in about the time in which it fetches one row by its rowid."""
+"""DuckDB scans the key of this many rows in about the time that it takes to fetch one row by rowid."""
 VERIFY = False
-"""A test mode, in which every use of a map first compares it with a scan."""
+"""In this test mode, every use of a map first compares it with a scan."""
 LISTED_ROWIDS = 64
-"""DuckDB skips vectors by a list of up to so many rowids. For more, a semi-join is faster."""
+"""DuckDB uses a list of up to this many rowids to skip vectors. For more, a semi-join is faster."""
 _BRANCHES = 3
 _RECOUNT_ASKS = 64
 _REMEMBERED = 1024
@@ -56,14 +56,14 @@ Connect = Callable[[], AbstractContextManager[duck.Connection]]
 
 @dataclass(frozen=True, slots=True)
 class Candidates:
-    """The rows of a shard table that may have some values: these rowids, and all from `covered` on."""
+    """The candidates of a lookup in a shard table are the listed `rowids` and all rowids from `covered` on."""
 
     table: str
     rowids: list[int]
     covered: int
 
     def condition(self, rowid: str = "rowid") -> str:
-        """Return them as a condition on the table, which has a subquery if they exceed `LISTED_ROWIDS`."""
+        """Return an SQL condition for the candidates, which has a subquery if they exceed `LISTED_ROWIDS`."""
         listed, uncovered = ", ".join(map(str, self.rowids)), f"{rowid} >= {self.covered}"
         if len(self.rowids) > LISTED_ROWIDS:
             tail = f"SELECT rowid FROM {self.table} WHERE rowid >= {self.covered}"
@@ -73,7 +73,7 @@ class Candidates:
 
     @property
     def query(self) -> str:
-        """A query for them."""
+        """Return a query that selects the candidate rows."""
         if len(self.rowids) > _BRANCHES:
             return f"SELECT * FROM {self.table} WHERE {self.condition()}"
         conditions = [*(f"= {rowid}" for rowid in self.rowids), f">= {self.covered}"]
@@ -82,7 +82,7 @@ class Candidates:
 
 @dataclass(frozen=True, slots=True)
 class KeyMap:
-    """One state of a map: every live row of the table below `covered` that has a value is in `runs`."""
+    """A `KeyMap` is one version of a map. Every live row below `covered` that has a key value is in `runs`."""
 
     table: str
     runs: HashRuns
@@ -99,7 +99,7 @@ class KeyMap:
 
 
 class TableMaps:
-    """The maps of one table on one shard. name: that of the shard table, in full."""
+    """A `TableMaps` holds the key maps of one table on one shard. `name` is the qualified shard table."""
 
     def __init__(self, owner: KeyMaps, number: int, table: Table, keys: tuple[MappedKey, ...]) -> None:
         self.name = shard.qualified(number, table.schema, table.name)
@@ -108,9 +108,9 @@ class TableMaps:
         self._owner = owner
         self._locks = {key: threading.Lock() for key in keys}
         self._maps: dict[MappedKey, tuple[int, KeyMap]] = {}
-        """Each map, after the number of the shard's commits that it includes."""
+        """Each value is (the number of shard commits that the map includes, the map)."""
         self._history = {key: deque[tuple[float, int]](maxlen=_REMEMBERED) for key in keys}
-        """How much each map has covered, after the tick of the last change that it may have seen by then."""
+        """Each entry is (the tick of the last commit that the map may have seen, the rowids covered by then)."""
         self._is_large = False
         self._counted_at = (-1, -1)
         self._asks = 0
@@ -137,7 +137,7 @@ class TableMaps:
 
     @cached_property
     def is_collated(self) -> bool:
-        """Whether SQL may take different strings of a column for equal."""
+        """Return whether a collation may make different strings of a column compare equal."""
         parts = " AND ".join(
             f"{column} = {quote_string(part)}"
             for column, part in zip(("database_name", "schema_name", "table_name"), self._place, strict=True)
@@ -156,7 +156,7 @@ class TableMaps:
 
     @cached_property
     def has_generated_key(self) -> bool:
-        """Whether a key names a generated column, and so may depend on any other."""
+        """Return whether a key uses a generated column, and so may depend on any other column."""
         with suppress(ProgrammingError), self._owner.connect() as connection:
             generated = generated_columns(
                 connection, self.name, duck.rows(connection, f"DESCRIBE {self.name}")
@@ -230,7 +230,7 @@ class TableMaps:
 
     @property
     def is_in_use(self) -> bool:
-        """Whether a map is built or being built."""
+        """Return whether a map is built or being built."""
         return any(lock.locked() for lock in self._locks.values()) or bool(self._maps)
 
     def clear(self) -> None:
@@ -249,10 +249,10 @@ class TableMaps:
 
 
 class KeyMaps:
-    """All maps of one shard. connect: lends a connection that is in no transaction.
+    """A `KeyMaps` holds all key maps of one shard. `connect` lends a connection with no open transaction.
 
-    commits: counts DuckDB's commits on the shard. loads: counts those of them that may have added many rows.
-    epoch: changes whenever rowids get another meaning, and is odd meanwhile. changed_at: the tick of the last commit.
+    `commits` counts DuckDB's commits on the shard, and `loads` those that may have added many rows. `epoch` changes
+    whenever rowids change their meaning, and is odd during the change. `changed_at` is the tick of the last commit.
     """
 
     def __init__(
@@ -297,7 +297,7 @@ class KeyMaps:
 
     @contextmanager
     def committing(self, redefined: Collection[str] = (), *, is_load: bool = False) -> Iterator[None]:
-        """Surround every commit of DuckDB on the shard. redefined: the folded, bare names of the tables of its DDL."""
+        """Wrap every DuckDB commit on the shard. `redefined` has the lowercase, bare names of its DDL's tables."""
         with self._lock:
             self.epoch += bool(redefined)
             self.changed_at = math.inf

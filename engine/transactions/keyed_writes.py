@@ -42,7 +42,7 @@ _LOAD_BYTES, _LOAD_ROWS = 1 << 15, 1 << 11
 
 @dataclass(frozen=True, slots=True)
 class Effect:
-    """What a statement may do to a table. sets: the folded names of the columns that it updates; None for any."""
+    """An `Effect` is what a statement may do to a table. `sets` has the lowercase updated columns, or None for any."""
 
     target: tuple[str, ...] = ()
     inserts: bool = False
@@ -81,9 +81,10 @@ def _effect(sql: str) -> Effect:
 
 
 class KeyedWrites:
-    """The state of one DuckDB transaction. It is used by one thread at a time, and its methods raise errors.Error.
+    """A `KeyedWrites` tracks how one DuckDB transaction affects the key maps.
 
-    began_at: the shard's count of commits, from before the transaction's snapshot.
+    It is not thread-safe, and its methods raise errors.Error. `began_at` is the shard's commit count from before the
+    transaction's snapshot.
     """
 
     def __init__(self, maps: KeyMaps, connection: duck.Connection) -> None:
@@ -101,7 +102,7 @@ class KeyedWrites:
         return None if table[1] in self._redefined else self._maps.of(table)
 
     def note(self, operation: Operation) -> None:
-        """Learn from an operation that has run what the commit will mean for the maps."""
+        """Record how an executed operation will affect the maps at commit."""
         rows, sql = operation.rows, operation.sql
         self._is_load |= sql == operations.RUN_PREPARED or (
             rows is not None and len(rows.data) >= _LOAD_BYTES
@@ -110,7 +111,7 @@ class KeyedWrites:
             self._redefined.update(name.lower() for name in (name_of_target(sql) or ())[-1:])
 
     def committing(self) -> AbstractContextManager[None]:
-        """Surround the COMMIT."""
+        """Return the context manager that must wrap the COMMIT."""
         return self._maps.committing(self._redefined, is_load=self._is_load or self.added_rows > _LOAD_ROWS)
 
     def begin(self) -> None:
@@ -130,7 +131,7 @@ class KeyedWrites:
 
     @contextmanager
     def running(self, sql: str, parameters: Parameters) -> Iterator[str]:
-        """Surround a statement and the fetching of its result. This yields the text to run in its place."""
+        """Wrap a statement and the fetching of its result, and yield the SQL to run in its place."""
         effect = effect_of(sql)
         table = self._table(effect.target)
         maps = None if table is None else self.maps_of(table)
@@ -154,7 +155,10 @@ class KeyedWrites:
         return may_compute_keys(catalog.tables[table]) and maps.has_generated_key
 
     def _updates_sort_key(self, table: TableKey, effect: Effect) -> bool:
-        """One such update in place could make every query read the row's whole row group."""
+        """Return whether a statement may update the sort key.
+
+        One such update in place could make every query read the row's whole row group.
+        """
         catalog = self._maps.catalog()
         known = None if catalog is None else catalog.tables.get(table)
         if known is None or not known.has_bare_shards:

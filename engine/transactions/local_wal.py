@@ -1,9 +1,10 @@
-"""The WAL of an embedded database: one log for all shards.
+"""This module implements the WAL of an embedded database, which all shards share.
 
-Promises: a record is kept while its transaction is open, and until each shard that it changes has been checkpointed.
-A shard without commits since its checkpoint retains nothing. Before records are deleted, the shards' checkpoint
-positions are saved, so that an outdated shard file is not mistaken for an idle one.
-Leaves to others: segments and fsync (`storage/log.py`), replay (`recovery.py`), creation (`wal_migration.py`).
+A record is retained while its transaction is open, and until each shard that it changes has been checkpointed. A shard
+without commits since its checkpoint retains nothing. Before records are deleted, the shards' checkpoint positions are
+saved, so that an outdated shard file is not mistaken for an idle one.
+
+See `storage/log.py` for segments and fsync, `recovery.py` for replay, and `wal_migration.py` for creation.
 """
 
 from __future__ import annotations
@@ -25,14 +26,14 @@ from .failures import outcome_unknown
 from .wal_writer import WalWriter
 
 ALL_SHARDS = -2
-"""The shard number in the headers of the WAL's segments."""
+"""The headers of the WAL's segments carry this shard number."""
 
 _CHECKPOINTS_NAME = "checkpoints"
 _RESTORE = "Part of the directory comes from an older copy. Restore the whole directory from one backup."
 
 
 class LocalWal:
-    """A `Wal` in an existing directory, open until `log` is closed. Safe for threads. Raises errors.Error."""
+    """This thread-safe `Wal` uses an existing directory until `log` is closed. Its methods raise errors.Error."""
 
     is_replicated = False
 
@@ -48,26 +49,26 @@ class LocalWal:
         self._parts: dict[int, LocalPart] = {}
         self._truncating = threading.Lock()
         self._lock = threading.Lock()
-        """Guards what follows."""
+        """This lock guards the attributes below."""
         self._open: dict[str, int] = {}
-        """By open transaction that has records, a sequence at or before the first of them."""
+        """This maps each open transaction that has records to a sequence number at or before its first one."""
         self._dirty: dict[int, int] = {}
-        """By shard with commits since its checkpoint, a sequence at or before their first record."""
+        """This maps each shard with commits since its checkpoint to a sequence at or before their first record."""
         self._dirty_again: dict[int, int] = {}
-        """The same for the commits since its latest checkpoint began, which that does not contain."""
+        """This is like `_dirty`, for the commits made since the shard's latest checkpoint began."""
 
     def shard_log(self, number: int) -> LocalPart:
-        """The log as a shard sees it."""
+        """Return a shard's view of the WAL."""
         return self._parts.setdefault(number, LocalPart(self, number))
 
     def append_operations(self, transaction: str, number: int, operations: bytes) -> int:
-        """Log operations ahead of their commit; the record's sequence."""
+        """Log operations ahead of their commit, and return the record's sequence number."""
         with self._lock:
             self._open.setdefault(transaction, self.log.last_sequence + 1)
         return self._append(EntryKind.OPERATIONS, transaction, {number: operations})
 
     def append_abort(self, transaction: str) -> int:
-        """Release a transaction's records, even if the ABORT cannot be written; its sequence."""
+        """Log an ABORT and return its sequence number. The transaction's records are released even if that fails."""
         with self._lock:
             self._open.pop(transaction, None)
         return self._append(EntryKind.ABORT, transaction, {})
@@ -75,7 +76,7 @@ class LocalWal:
     def append_commit(
         self, transaction: str, operations: Mapping[int, bytes], _modes: Collection[str]
     ) -> int:
-        """As `Wal.append_commit`."""
+        """Append a commit record, and retain it until its shards are checkpointed. See `Wal.append_commit`."""
         with self._lock:
             sequence = self._append(EntryKind.COMMIT, transaction, operations)
             first = self._open.pop(transaction, sequence)
@@ -90,47 +91,50 @@ class LocalWal:
         return sequence
 
     def retain(self, number: int, first: int) -> None:
-        """Keep the records from a sequence on until a shard's next checkpoint. Other callers: recovery only."""
+        """Retain the records from `first` on until a shard's next checkpoint.
+
+        Outside this class, only recovery calls it.
+        """
         for dirty in (self._dirty, self._dirty_again):
             dirty[number] = min(first, dirty.get(number, first))
 
     def begin_checkpoint(self, number: int) -> None:
-        """The shard's checkpoint will contain all its commits so far, and no later ones."""
+        """Mark the start of a checkpoint, which will contain the shard's commits so far and no later ones."""
         with self._lock:
             self._dirty_again.pop(number, None)
 
     def log_and_wake(self, append: Callable[[], int], _size_bytes: int, wake: Wake) -> None:
-        """As `Wal.log_and_wake`."""
+        """Queue a commit for the WAL writer thread. See `Wal.log_and_wake`."""
         self._writer.request(append, wake)
 
     def is_durable(self, sequence: int) -> bool:
-        """As `Wal.is_durable`."""
+        """Return whether a record has been fsynced."""
         return self.log.is_durable(sequence)
 
     def wait(self, sequence: int) -> None:
-        """As `Wal.wait`."""
+        """Wait until a record has been fsynced. See `Wal.wait` for errors."""
         try:
             self.log.sync(sequence)
         except Error as error:
             raise outcome_unknown(error) from None
 
     def applied(self, sequence: int) -> None:
-        """No replica waits for this."""
+        """Do nothing, since there are no replicas."""
 
     def retaining(self, sequence: int) -> list[int]:
-        """The shards that need a checkpoint before the records up to a sequence can be deleted."""
+        """Return the shards that need a checkpoint before the records up to `sequence` can be deleted."""
         with self._lock:
             return [number for number, first in self._dirty.items() if first <= sequence]
 
     def oldest_open(self) -> Entry | None:
-        """A record at or before all those of open transactions; None if they have none."""
+        """Return a record at or before all records of open transactions, or None if they have none."""
         with self._truncating:
             with self._lock:
                 first = min(self._open.values(), default=None)
             return None if first is None or first > self.log.last_sequence else self.log.read(first)
 
     def checkpointed(self, number: int, applied: int) -> None:
-        """As `CommitLog.checkpointed`."""
+        """Record a shard's completed checkpoint, and truncate the WAL where possible."""
         with self._truncating:
             self._checkpoints[number] = applied
             with self._lock:
@@ -143,7 +147,7 @@ class LocalWal:
                 self.log.truncate(before)
 
     def check_files(self, applied: Mapping[int, int]) -> None:
-        """Refuse shard files that do not match the WAL. applied: the position of each file in the catalog."""
+        """Raise if the shard files do not match the WAL. `applied` has the position of each file in the catalog."""
         if any(position and number not in applied for number, position in self._checkpoints.items()):
             raise unlisted_shard(self.path)
         for number, position in applied.items():
@@ -166,24 +170,24 @@ class LocalPart:
         self.size_bytes += size_bytes
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """As `CommitLog.append`."""
+        """Append an OPERATIONS or ABORT record. See `CommitLog.append`."""
         if kind is EntryKind.ABORT:
             return self._wal.append_abort(transaction)
         return self._wal.append_operations(transaction, self._number, body)
 
     def read(self, sequence: int) -> Entry:
-        """As `CommitLog.read`."""
+        """Read back this shard's part of a record."""
         entry = self._wal.log.read(sequence)
         return replace(entry, body=records.decode(entry.body)[self._number])
 
     def prepare_checkpoint(self) -> None:
-        """As `CommitLog.prepare_checkpoint`. Commits are durable before they are applied."""
+        """Check the disk space and mark the start of a checkpoint. Applied commits are always durable already."""
         check_checkpoint_space(self._wal.path, self.size_bytes)
         self._wal.begin_checkpoint(self._number)
         self._checkpointing_bytes = self.size_bytes
 
     def checkpointed(self, applied: int) -> None:
-        """As `CommitLog.checkpointed`."""
+        """Record that the checkpoint is complete up to commit `applied`."""
         self.size_bytes -= self._checkpointing_bytes
         self._wal.checkpointed(self._number, applied)
 
@@ -216,7 +220,7 @@ def check_position(number: int, applied: int, lowest: int, highest: int) -> None
 
 
 def unlisted_shard(path: Path) -> CatalogFileError:
-    """The error for WAL records of a shard that the catalog lacks."""
+    """Return the error for WAL records of a shard that the catalog lacks."""
     return CatalogFileError(
         f'catalog file is older than the WAL in "{path}" and does not list all its shards', hint=_RESTORE
     )

@@ -1,19 +1,16 @@
-"""Who holds which lock and who waits for it: a state machine without threads and without a clock.
+"""This module implements the lock table as a state machine without threads or a clock.
 
-A resource is any tuple, such as `("shard", schema, table, number)` or `("key", schema, table, number, key)`. An owner
-is who a lock is given back by: a transaction, or a session for what outlives its transactions. The owners of one
-session never conflict with each other (`enlist`).
+A resource is any tuple, such as `("rows", schema, table, shard)`. A lock's owner is a transaction, or a session for
+locks that outlive its transactions. Owners in the same session never conflict with each other (`enlist`).
 
-Promises:
-- Two locks whose modes conflict are never held by two sessions at the same time.
-- Queues are fair: nobody is granted a lock before one who has waited longer and conflicts with it. The exceptions: who
-  holds the resource already goes before those who wait for what it holds, since they cannot go first in any case;
-  and `overtake`, which ends a deadlock that is nothing but the order of a queue, or passes a request that yields.
-- Every call that may let somebody go on returns the requests that it has granted, and it grants all it can.
-- Nothing waited for costs a few dictionary look-ups.
+- Two sessions never hold conflicting locks at the same time.
+- Queues are fair: no request is granted before an earlier, conflicting one, with two exceptions. A session that already
+  holds the resource goes ahead of the requests that wait for it, since these cannot go first anyway. `overtake`
+  resolves a deadlock that is caused only by queue order, or passes a request that yields.
+- Every call that may unblock requests grants all that it can, and returns them.
+- An uncontended lock costs a few dictionary lookups.
 
-Leaves to others: threads and timeouts (`waiting.py`), who waits for whom in a circle (`deadlock.py`). Not safe for
-threads by itself.
+The table is not thread-safe. `waiting.py` adds threads and timeouts, and `deadlock.py` finds cycles.
 """
 
 from __future__ import annotations
@@ -30,20 +27,19 @@ Resource = tuple[Hashable, ...]
 
 
 def rows_on(table: tuple[str, str], shard: int) -> Resource:
-    """What stands for the rows of a table on a shard of the database. table: its schema and name, folded."""
+    """Return the resource for a table's rows on a shard. `table` is its lowercase schema and name."""
     return ("rows", *table, shard)
 
 
 def relation(key: tuple[str, str]) -> Resource:
-    """Return the resource for the definition of a table, view or sequence. key: its schema and name, folded."""
+    """Return the resource for the definition of a table, view or sequence, by lowercase schema and name."""
     return ("relation", *key)
 
 
 class Mode(IntEnum):
-    """How a lock is held. Intention: parts of the resource are locked one by one, in the mode that is named.
+    """A `Mode` is a lock mode. An intention mode announces locks of the named mode on parts of the resource.
 
-    A later mode is not always stronger than an earlier one: SHARED and INTENTION_EXCLUSIVE together make
-    SHARED_INTENTION_EXCLUSIVE.
+    The modes are only partially ordered: SHARED and INTENTION_EXCLUSIVE combine to SHARED_INTENTION_EXCLUSIVE.
     """
 
     INTENTION_SHARED = 0
@@ -57,17 +53,17 @@ _IS, _IX, _S, _SIX, _X = Mode
 
 
 _ONE = tuple(1 << 32 * mode for mode in Mode)
-"""By mode: one lock of it, in an integer that counts locks by mode, each in 32 bits of its own."""
+"""Lock counts are packed into one integer, with 32 bits per mode. This is a count of one for each mode."""
 
 
 _ANY = tuple((one << 32) - one for one in _ONE)
-"""By mode: all bits of its count."""
+"""This is the bit mask of each mode's count."""
 
 _CONFLICTS = tuple(
     sum(_ANY[mode] for mode in modes)
     for modes in ((_X,), (_S, _SIX, _X), (_IX, _SIX, _X), (_IX, _S, _SIX, _X), tuple(Mode))
 )
-"""By mode: the bits of the modes that another session must not hold."""
+"""For each mode, this masks the counts of the modes that conflict with it."""
 
 _TOGETHER = (
     (_IS, _IX, _S, _SIX, _X),
@@ -76,24 +72,24 @@ _TOGETHER = (
     (_SIX, _SIX, _SIX, _SIX, _X),
     (_X, _X, _X, _X, _X),
 )
-"""By two modes: the weakest one that allows what both do."""
+"""For each pair of modes, this is the weakest mode that covers both."""
 
 
 def compatible(one: Mode, other: Mode) -> bool:
-    """Whether two sessions may hold a resource in these modes at the same time."""
+    """Return whether two sessions may hold a resource in these modes at the same time."""
     return not _CONFLICTS[one] & _ONE[other]
 
 
 def together(one: Mode, other: Mode) -> Mode:
-    """The weakest mode that allows what both do."""
+    """Return the weakest mode that covers both modes."""
     return _TOGETHER[one][other]
 
 
 @dataclass(slots=True, eq=False)
 class Holding:
-    """One owner's lock on one resource.
+    """A `Holding` is one owner's lock on one resource, held from Unix time `since`.
 
-    mode: all that was acquired, together. counts: how often each mode was (`_ONE`). since: seconds since 1970.
+    `mode` combines all acquired modes, and `counts` packs how often each was acquired (see `_ONE`).
     """
 
     owner: str
@@ -105,11 +101,11 @@ class Holding:
 
 @dataclass(slots=True, eq=False)
 class Request:
-    """One who waits, or has waited, for a lock.
+    """A `Request` is a lock request that has had to wait, from Unix time `since`.
 
-    transaction: what is lost if it gives up: its owner, or the transaction that the session is in. mode: what is
-    asked for, beyond what it may hold already. since: seconds since 1970. error: why it must give up, if it must.
-    yields: whether later requests may overtake it while it waits for a long transaction.
+    `transaction` is aborted if the request fails; it is the owner, or the session's current transaction. `mode` is
+    requested in addition to any mode already held. `error` is set when the request must fail. With `yields`, later
+    requests may overtake this one while it waits for a long transaction.
     """
 
     owner: str
@@ -125,29 +121,28 @@ class Request:
 
 @dataclass(slots=True, eq=False)
 class _Entry:
-    """What is known of one resource. held: how many hold it in each mode (`_ONE`)."""
+    """An `_Entry` has the holders and wait queue of one resource. `held` counts holders by mode (see `_ONE`)."""
 
     holders: dict[str, Holding] = field(default_factory=dict)
     queue: tuple[Request, ...] = ()
     held: int = 0
 
     def held_by(self, session: str) -> int:
-        """How much of `held` is a session's own."""
+        """Return the part of `held` that belongs to a session."""
         return sum(_ONE[holding.mode] for holding in self.holders.values() if holding.session == session)
 
     def enqueue(self, request: Request) -> None:
-        """Let it wait in its place."""
+        """Insert a request at its place in the queue."""
         place = _place(self, request.session)
         self.queue = (*self.queue[:place], request, *self.queue[place:])
 
     def dequeue(self, request: Request) -> None:
-        """Let it wait no more."""
         self.queue = tuple(other for other in self.queue if other is not request)
 
 
 @dataclass(frozen=True, slots=True)
 class LockInfo:
-    """A line of SHOW LOCKS. since: seconds since 1970. blockers: the owners that it waits for, if not granted."""
+    """A `LockInfo` is a row of SHOW LOCKS. `since` is a Unix time, and `blockers` are the owners that it waits for."""
 
     owner: str
     session: str
@@ -159,7 +154,7 @@ class LockInfo:
 
 
 class LockTable:
-    """All locks of one process."""
+    """The `LockTable` tracks all locks of one process."""
 
     def __init__(self) -> None:
         self._entries: dict[Resource, _Entry] = {}
@@ -169,12 +164,12 @@ class LockTable:
         self._transactions: dict[str, str] = {}
 
     def enlist(self, transaction: str, session: str) -> None:
-        """The transaction is the one that the session is in, until `release_all(transaction)`."""
+        """Register a session's current transaction, until `release_all(transaction)`."""
         self._sessions[transaction] = session
         self._transactions[session] = transaction
 
     def hand_over(self, transaction: str, session: str) -> None:
-        """The transaction goes on, with its locks, as that of another session, which nobody else is in."""
+        """Move a transaction and its locks to another session, which must have no transaction."""
         before = self._sessions[transaction]
         if self._transactions.get(before) == transaction:
             del self._transactions[before]
@@ -183,19 +178,19 @@ class LockTable:
             holding.session = session
 
     def session_of(self, owner: str) -> str:
-        """The session that an owner belongs to; itself, if it is one."""
+        """Return the session of an owner, which is the owner itself if that is a session."""
         return self._sessions.get(owner, owner)
 
     def is_enlisted(self, transaction: str) -> bool:
-        """Whether a session is in this transaction."""
+        """Return whether the transaction is registered with a session."""
         return transaction in self._sessions
 
     def transaction_of(self, owner: str) -> str:
-        """The transaction that the session of an owner is in; without one, the owner itself."""
+        """Return the current transaction of an owner's session, or the owner itself if there is none."""
         return self._transactions.get(self._sessions.get(owner, owner), owner)
 
     def try_acquire(self, owner: str, resource: Resource, mode: Mode, now: float = 0.0) -> bool:
-        """Take the lock if it is to be had at once, without overtaking anybody. now: seconds since 1970."""
+        """Acquire a lock if that needs no waiting or overtaking, and return whether it did. `now` is a Unix time."""
         entry = self._entries.get(resource)
         if entry is None:
             entry = self._entries[resource] = _Entry()
@@ -208,7 +203,7 @@ class LockTable:
         return True
 
     def request(self, owner: str, resource: Resource, mode: Mode, now: float = 0.0) -> Request | None:
-        """Take the lock and return None; or wait for it with the request that is returned."""
+        """Acquire a lock and return None, or queue a request for it and return that."""
         if self.try_acquire(owner, resource, mode, now):
             return None
         session = self._sessions.get(owner, owner)
@@ -218,7 +213,7 @@ class LockTable:
         return request
 
     def withdraw(self, request: Request, now: float = 0.0) -> list[Request]:
-        """The request is given up; if it was granted meanwhile, that is taken back. Returns who can go on."""
+        """Cancel a request, releasing its lock if it was granted meanwhile. Return the newly granted requests."""
         if request.granted:
             return self.release(request.owner, request.resource, request.mode, now)
         if not self.is_waiting(request):
@@ -229,7 +224,7 @@ class LockTable:
         return self._serve(request.resource, entry, now)
 
     def overtake(self, request: Request, now: float = 0.0) -> bool:
-        """Grant a waiting request although others were first, if no holder is in its way. Says whether it was."""
+        """Grant a waiting request out of turn if no holder conflicts with it. Return whether it was granted."""
         if not self.is_waiting(request):
             return False
         entry = self._entries[request.resource]
@@ -242,9 +237,9 @@ class LockTable:
     def release(
         self, owner: str, resource: Resource, mode: Mode | None = None, now: float = 0.0
     ) -> list[Request]:
-        """Give one acquisition of this mode back; without a mode, all of the resource. Returns who can go on.
+        """Release one acquisition of `mode`, or all acquisitions for None. Return the newly granted requests.
 
-        Nothing happens if the owner does not hold that.
+        Nothing happens if the owner does not hold the lock.
         """
         if not self.holds(owner, resource, mode):
             return []
@@ -264,7 +259,7 @@ class LockTable:
         return self._serve(resource, entry, now)
 
     def release_all(self, owner: str, now: float = 0.0) -> list[Request]:
-        """Give everything back that the owner holds; if it is a transaction, it is over. Returns who can go on."""
+        """Release all locks of an owner, and unregister it if it is a transaction. Return the granted requests."""
         granted: list[Request] = []
         for resource, holding in self._held.pop(owner, {}).items():
             entry = self._entries[resource]
@@ -280,7 +275,7 @@ class LockTable:
         return granted
 
     def held(self, owner: str) -> dict[Resource, Mode]:
-        """What an owner holds."""
+        """Return the resources that an owner holds, with their modes."""
         return {resource: holding.mode for resource, holding in self._held.get(owner, {}).items()}
 
     def held_by_others(self, owner: str) -> Iterator[Resource]:
@@ -291,25 +286,25 @@ class LockTable:
                 yield from held
 
     def holds(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
-        """Whether an owner has acquired the resource in this mode; without a mode, in any."""
+        """Return whether an owner has acquired the resource in `mode`, or in any mode for None."""
         holding = self._held.get(owner, {}).get(resource)
         return holding is not None and (mode is None or holding.counts & _ANY[mode] > 0)
 
     def waits_of(self, owner: str) -> list[Request]:
-        """What the session of an owner waits for."""
+        """Return the waiting requests of an owner's session."""
         return list(self._waiting.get(self._sessions.get(owner, owner), ()))
 
     @property
     def has_waiters(self) -> bool:
-        """Whether any request is waiting."""
+        """Return whether any request is waiting."""
         return bool(self._waiting)
 
     def is_waiting(self, request: Request) -> bool:
-        """Whether it is still in its queue."""
+        """Return whether a request is still queued."""
         return request in self._waiting.get(request.session, ())
 
     def is_waited_for(self, session: str) -> bool:
-        """Whether another session waits where this one holds something, or waits twice. Cheap."""
+        """Return cheaply whether another session waits for a resource of this one, or this one has several waits."""
         owners = {session, self._transactions.get(session, session)}
         return len(self._waiting.get(session, ())) > 1 or any(
             not owners.isdisjoint(self._entries[request.resource].holders)
@@ -319,7 +314,7 @@ class LockTable:
         )
 
     def blockers(self, request: Request) -> Iterator[Holding | Request]:
-        """Whom a waiting request waits for: holders in other sessions, and who came before it."""
+        """Yield the conflicting holders and earlier requests of other sessions that block a waiting request."""
         entry = self._entries[request.resource]
         ahead = entry.queue[: entry.queue.index(request)]
         others: list[Holding | Request] = [*entry.holders.values(), *ahead]
@@ -328,7 +323,7 @@ class LockTable:
                 yield other
 
     def snapshot(self) -> list[LockInfo]:
-        """Every lock that is held or waited for: by resource, holders first, then the queue in its order."""
+        """List all held and requested locks by resource, with holders first and then the queue in order."""
         lines = []
         for resource, entry in self._entries.items():
             lines += [
@@ -367,7 +362,7 @@ class LockTable:
         holding.counts += _ONE[mode]
 
     def _serve(self, resource: Resource, entry: _Entry, now: float) -> list[Request]:
-        """Grant all that can be granted now, in the order of the queue."""
+        """Grant every request that can be granted now, in queue order, and return these requests."""
         granted: list[Request] = []
         ahead: list[Request] = []
         for request in entry.queue:
@@ -395,7 +390,7 @@ class LockTable:
 
 
 def _may_have(entry: _Entry, session: str, mode: Mode, ahead: Sequence[Request]) -> bool:
-    """Whether a lock can be granted while those ahead wait."""
+    """Return whether a lock conflicts with neither the holders nor the requests `ahead` of it."""
     conflicts = _CONFLICTS[mode]
     if entry.held & conflicts and (entry.held - entry.held_by(session)) & conflicts:
         return False
@@ -403,7 +398,7 @@ def _may_have(entry: _Entry, session: str, mode: Mode, ahead: Sequence[Request])
 
 
 def _place(entry: _Entry, session: str) -> int:
-    """Where in the queue a request belongs: at its end, or before the first that waits for what the session holds."""
+    """Return a new request's queue index: before the first request that the session blocks, or else the end."""
     held = entry.held_by(session)
     if held:
         for place, other in enumerate(entry.queue):

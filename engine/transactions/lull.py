@@ -1,8 +1,7 @@
-"""Lulls: moments in which no transaction begins, so that the open ones end.
+"""This module quiesces a database: it delays new transactions so that the open ones can finish.
 
-A backup needs one because DuckDB writes no checkpoint of a shard with uncommitted changes, and a planned failover
-because it would abort them.
-Promises: nobody waits longer than a lull was meant to last, whatever becomes of who has asked for it.
+A backup needs this because DuckDB cannot checkpoint a shard with uncommitted writes, and a planned failover because it
+would abort them. No transaction is delayed beyond the requested duration, even if the requester hangs.
 """
 
 from __future__ import annotations
@@ -14,7 +13,7 @@ from contextlib import contextmanager
 
 
 class Lulls:
-    """Those of one database; true while there is one. Safe for threads."""
+    """This thread-safe class tracks a database's quiesce periods. It is truthy while one is in effect."""
 
     def __init__(self) -> None:
         self._ends_at: dict[threading.Event, float] = {}
@@ -24,7 +23,7 @@ class Lulls:
 
     @contextmanager
     def holding(self, longest_s: float) -> Iterator[None]:
-        """A lull for as long as the block runs."""
+        """Quiesce the database while the block runs, for at most `longest_s`."""
         ended = threading.Event()
         self._ends_at[ended] = time.monotonic() + longest_s
         try:
@@ -34,6 +33,6 @@ class Lulls:
             ended.set()
 
     def wait(self) -> None:
-        """Return when the present ones are over."""
+        """Wait until the current quiesce periods have ended."""
         for ended, ends_at in list(self._ends_at.items()):
             ended.wait(ends_at - time.monotonic())

@@ -24,10 +24,10 @@ _CHUNK_ROWS = 1 << 21
 
 @dataclass(frozen=True, slots=True)
 class MappedKey:
-    """A list of columns or expressions by which rows are found.
+    """A `MappedKey` is a list of columns or expressions by which rows are looked up.
 
-    columns, types: folded names and types, both empty for an expression. parts: all as SQL. condition: SQL for the rows
-    of a partial key.
+    `columns` and `types` have the lowercase names and the types, with "" for an expression. `parts` has every element
+    as SQL. `condition` is the predicate of a partial key.
     """
 
     columns: tuple[str, ...]
@@ -37,19 +37,19 @@ class MappedKey:
 
     @property
     def is_plain(self) -> bool:
-        """Whether it consists of columns, and covers all rows."""
+        """Return whether the key consists only of columns and covers all rows."""
         return all(self.columns) and not self.condition
 
     @property
     def words(self) -> set[str]:
-        """The folded names of all columns, functions and types that it may use."""
+        """Return the lowercase names of all columns, functions and types that the key may use."""
         if self.is_plain:
             return set(self.columns)
         return {name for text in (*self.parts, self.condition) for name in identifiers(text)}
 
     @property
     def row_hash(self) -> str:
-        """SQL for the hash of a row, which is 0 if the row has no value."""
+        """Return SQL for the hash of a row's key, which is 0 if the row has no key value."""
         present = " AND ".join(f"{part} IS NOT NULL" for part in self.parts)
         hashed = f"CASE WHEN {present} THEN {self.hash_of(self.parts)} ELSE 0 END"
         return f"CASE WHEN {self.condition} THEN {hashed} ELSE 0 END" if self.condition else hashed

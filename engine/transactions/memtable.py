@@ -1,10 +1,13 @@
-"""The writes to one shard that are committed in the WAL and not yet in DuckDB, in front of the shard's row cache.
+"""A memtable buffers a shard's writes that are committed in the WAL but not yet in DuckDB.
 
 DuckDB commits a thousand rows in the time of five single ones, so write sets are merged here and flushed together.
-Promises: a lookup gives the latest committed row. After `flush`, DuckDB has all that was committed before the call. A
-flush that fails loses nothing, and the next one tries again. Commits and lookups do not wait for a flush. A checkpoint
-or a compaction step *pins* the memtable, since DuckDB takes no writes meanwhile. A flush then waits, but holds no lock.
-Leaves to others: that DuckDB will take the writes (`executor/dml/point`), locks, and flushing before DuckDB needs them.
+
+A lookup checks the memtable and then the row cache, and returns the latest committed row. After `flush`, DuckDB has
+everything committed before the call. A failed flush loses nothing, and the next one retries. Commits and lookups do not
+wait for a flush. A checkpoint or a compaction step *pins* the memtable, since DuckDB accepts no writes meanwhile. A
+flush then waits, but holds no lock.
+
+Callers lock the rows, ensure that DuckDB will accept them (`executor/dml/point`), and flush before DuckDB needs them.
 """
 
 from __future__ import annotations
@@ -31,12 +34,12 @@ if TYPE_CHECKING:
     from .batch_keys import BatchKeys
 
 FLUSH_BYTES = 1 << 20
-"""About 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
+"""This is about 2,000 short rows. A scan waits for no more than these, unless writers outrun the flush."""
 _FULL_BYTES = 4 * FLUSH_BYTES
 
 
 class Memtable:
-    """Safe for threads. applied: called with the sequence of the last WAL record that DuckDB has, once it has it."""
+    """A `Memtable` is thread-safe. After each flush, it calls `applied` with the last WAL sequence now in DuckDB."""
 
     def __init__(
         self,
@@ -50,7 +53,7 @@ class Memtable:
         self.cache = RowCache(number, self._query, key_maps=key_maps)
         self.flushes = 0
         self.was_wanted = False
-        """Whether somebody has needed a flush during the latest checkpoint."""
+        """This is true if a flush was needed during the latest checkpoint."""
         self._key_maps = key_maps
         self._number = number
         self._applied = applied
@@ -59,27 +62,27 @@ class Memtable:
         self._lock = threading.Lock()
         self._active, self._sequence = WriteSet(), 0
         self._frozen: tuple[WriteSet, int] | None = None
-        """What is being flushed, or has failed to be, with its last sequence."""
+        """These writes, with their last sequence number, are being flushed or have failed to flush."""
         self._was_tried = False
         self._flushing = threading.Lock()
-        """Its holder decides what reaches DuckDB next."""
+        """The holder of this lock decides what reaches DuckDB next."""
         self._writing = threading.Lock()
         self._unpinned = threading.Event()
         self._unpinned.set()
 
     @property
     def is_full(self) -> bool:
-        """Whether flushes fall behind or fail, so that a writer must wait for one."""
+        """Return whether flushes are lagging or failing, so that a writer must wait for one."""
         return self._active.size_bytes >= _FULL_BYTES
 
     @property
     def is_empty(self) -> bool:
-        """Whether DuckDB has all writes."""
+        """Return whether all writes have been flushed to DuckDB."""
         with self._lock:
             return self._active.is_empty and self._frozen is None
 
     def is_held_up(self) -> bool:
-        """Whether a flush would wait for a checkpoint. Asked by who needs one."""
+        """Return whether a flush would wait for a pin, and if so record that a flush was needed."""
         is_held_up = not self._unpinned.is_set() and not self.is_empty
         self.was_wanted |= is_held_up
         return is_held_up
@@ -93,7 +96,7 @@ class Memtable:
 
     @contextmanager
     def pinned(self) -> Iterator[None]:
-        """During a checkpoint, which found it empty: what is added stays out of DuckDB."""
+        """Keep new writes out of DuckDB during the block, as for a checkpoint. The memtable must start empty."""
         self.was_wanted = False
         self._unpinned.clear()
         self.cache.is_checkpointing = True
@@ -104,7 +107,7 @@ class Memtable:
             self._unpinned.set()
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """As `RowCache.get`. After UNKNOWN, `cache.load` has the answer."""
+        """Look up a row, with the results of `RowCache.get`. After UNKNOWN, call `cache.load`."""
         with self._lock:
             row = self._active.get(layout, key)
             if row is UNKNOWN and self._frozen is not None:
@@ -131,13 +134,13 @@ class Memtable:
 
     @property
     def is_flush_due(self) -> bool:
-        """Whether it has enough for a flush, which would not have to wait."""
+        """Return whether enough is buffered for a flush, and the flush would not have to wait."""
         return (
             self._active.size_bytes >= FLUSH_BYTES and not self._flushing.locked() and self._unpinned.is_set()
         )
 
     def flush_if_due(self) -> None:
-        """Flush if there is enough and nobody else does. Whoever needs the rows in DuckDB learns of a failure."""
+        """Flush if a flush is due. Errors are ignored here, and surface when the rows are needed in DuckDB."""
         if self.is_flush_due:
             with suppress(Error, MemtablePinnedError):
                 self.flush(waits=False)
@@ -185,12 +188,12 @@ class Memtable:
                 self._write(*self._frozen)
 
     def wait_for_pin(self) -> None:
-        """Return when the pin has ended that holds writes back, if there is one."""
+        """Wait until the pin ends, if one is keeping writes from being flushed."""
         if self.is_held_up():
             self._unpinned.wait()
 
     def wait_for_flush(self) -> None:
-        """Return when the flush that is running has ended."""
+        """Wait until any running flush has ended."""
         with self._flushing:
             pass
 
@@ -227,7 +230,8 @@ class Memtable:
                     keyed.apply(operation)
                 shard.note_applied(connection, number, sequence)
                 if not self._has_log:
-                    shard.forget_applied(connection, number, sequence)  # No checkpoint does it.
+                    # Without a WAL, no checkpoint does this.
+                    shard.forget_applied(connection, number, sequence)
                 with keyed.committing():
                     duck.execute(connection, "COMMIT")
 

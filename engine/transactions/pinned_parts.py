@@ -1,10 +1,10 @@
-"""The operations of large prepared transactions on one shard, while only the WAL has them.
+"""This module tracks the operations of large prepared transactions on a shard while only the WAL has them.
 
 PREPARE TRANSACTION logs that its earlier WAL records become rows of the shard (`prepared.py`), and every replay inserts
-these rows. The node that prepared it puts that off, because the transaction usually ends before anybody needs them.
-Promises: the rows are inserted before a checkpoint, which releases the records, and before a replay, which may read
-them. They are not inserted for a transaction that has ended.
-Leaves to others: calling `store` at those times (`store.py`, `replication/replay.py`).
+these rows. The preparing node defers the insert, because the transaction usually ends before the rows are needed.
+
+`store.py` and `replication/replay.py` call `store` to insert the rows before a checkpoint, which releases the records,
+and before a replay, which may read them. They are not inserted for a transaction that has ended.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ..storage.memory_budget import MemoryBudget
 from ..storage.operations import StoredParts
 
 Bodies = Callable[[], Iterator[bytes]]
-"""Reads a transaction's encoded operations from the WAL, in order."""
+"""This function reads a transaction's encoded operations from the WAL, in order."""
 
 
 @dataclass(slots=True)
@@ -31,7 +31,10 @@ class _Pinned:
 
 
 class PinnedParts:
-    """mutex: the shard's. All methods but `ending` are called by its holder, or while a commit is applied."""
+    """A `PinnedParts` holds the deferred inserts of one shard.
+
+    All methods except `ending` are called with the shard's `mutex` held, or while a commit is applied.
+    """
 
     def __init__(
         self, instance: duck.Connection, mutex: AbstractContextManager[None], memory: MemoryBudget
@@ -45,16 +48,16 @@ class PinnedParts:
         return bool(self._pinned)
 
     def add(self, parts: StoredParts, bodies: Bodies) -> None:
-        """A PREPARE TRANSACTION was applied."""
+        """Register a transaction's operations once its PREPARE TRANSACTION has been applied."""
         self._pinned[parts.transaction] = _Pinned(parts, bodies)
 
     def remove(self, transaction: str) -> None:
-        """The end of a prepared transaction was applied."""
+        """Forget a prepared transaction once its commit or rollback has been applied."""
         self._pinned.pop(transaction, None)
 
     @contextmanager
     def ending(self, transaction: str) -> Iterator[Bodies | None]:
-        """Around the commit that ends a transaction. Gives its operations, or None if the shard has them as rows."""
+        """Wrap the commit that ends a transaction. Yield its operations, or None if they are stored as rows."""
         with self._mutex:
             pinned = self._pinned.get(transaction)
             if pinned is not None:
@@ -67,11 +70,11 @@ class PinnedParts:
 
     @property
     def blocks_checkpoint(self) -> bool:
-        """Whether a transaction is ending: it would not delete rows that are inserted now, and may read the WAL."""
+        """Return whether a transaction is ending: it may read the WAL, and would not delete rows inserted now."""
         return any(one.is_ending for one in self._pinned.values())
 
     def store(self) -> None:
-        """Insert the rows of all of them. Raises errors.Error; then the rest stays pinned."""
+        """Insert the rows of all pinned transactions. Raises errors.Error, leaving the remainder pinned."""
         for transaction, pinned in list(self._pinned.items()):
             self._memory.insist(partial(self._insert, pinned))
             self.remove(transaction)

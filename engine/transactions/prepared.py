@@ -1,4 +1,4 @@
-"""Transactions that were prepared by name, between PREPARE TRANSACTION and the statement that ends them.
+"""This module manages prepared transactions, from PREPARE TRANSACTION until their commit or rollback.
 
 They are stored as rows. The *head* is on the lowest shard that the transaction has written, its *home*, or on the
 reference shard if it has written none.
@@ -9,20 +9,20 @@ reference shard if it has written none.
                          shard INTEGER          where the operations run
                          body BLOB              operations, as in `storage/operations.py`
 
-One commit inserts these rows, and another deletes them and applies the operations. A prepared transaction therefore
-is part of every checkpoint and copy, and cannot end twice or partly. Its locks ensure that its operations
-find the same rows as when they first ran. The two commits log the operations in one of two ways:
+One commit inserts these rows, and another deletes them and applies the operations. A prepared transaction therefore is
+part of every checkpoint and copy, and cannot end twice or partly. Its locks ensure that its operations find the same
+rows as when they first ran. The two commits log the operations in one of two ways:
 
 - By reference (head version 2), for large transactions. Their operations are already in the WAL, and both commits log
   only a directive (`storage/operations.py`). Each shard stores its own, when it has to (`pinned_parts.py`).
-- By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction
-  a multi-shard commit, and is all that nodes of earlier releases can replay.
+- By value (head version 1). The home stores all operations, and both commits log them. This saves a small transaction a
+  multi-shard commit, and is all that nodes of earlier releases can replay.
 
 The head and small operations are written as a write set. If the transaction itself has only write sets, it ends without
 DuckDB too, and its rows usually cancel out in the memtable.
 
-Promises: a prepared transaction has its locks for as long as it is there, whoever keeps them. Safe for threads.
-Leaves to others: the two commits (`gateway/connections/preparing.py`), who may end one (`commands/transactions.py`).
+A prepared transaction holds its locks for as long as it exists, whichever process manages them.
+`gateway/connections/preparing.py` runs the two commits, and `commands/transactions.py` decides who may end it.
 """
 
 from __future__ import annotations
@@ -59,9 +59,9 @@ if TYPE_CHECKING:
 
 NAME_BYTES_MAX = 199
 ON_MOST_NODES = "semi sync (1)"
-"""The mode of replication of both commits: whoever coordinates several databases relies on them."""
+"""Both commits use this replication mode, because the coordinator of a distributed transaction relies on them."""
 _BY_VALUE, _BY_REFERENCE = 1, 2
-"""The versions of a head."""
+"""These are the format versions of a head."""
 _KEY = (('"transaction"', "VARCHAR"), ('"part"', "INTEGER"))
 _FIELDS = (*_KEY, ('"shard"', "INTEGER"), ('"body"', "BLOB"))
 _LAYOUT = RowLayout(PREPARED_TABLE, '"duckraft"."prepared"', _FIELDS, _KEY, "false")
@@ -69,7 +69,7 @@ _LAYOUT = RowLayout(PREPARED_TABLE, '"duckraft"."prepared"', _FIELDS, _KEY, "fal
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """Who has prepared a transaction: the role, and its identity, which no later one of the name has."""
+    """An `Owner` is the role that prepared a transaction. `identity` distinguishes it from later roles of that name."""
 
     user: str
     identity: str
@@ -77,11 +77,12 @@ class Owner:
 
 @dataclass(frozen=True, slots=True)
 class Head:
-    """What a prepared transaction is. at: when it was prepared, in seconds since 1970. modes: as `Transaction.modes`.
+    """A `Head` is the metadata of a transaction that was prepared at Unix time `at`.
 
-    shards: those that it changes. locks: what it holds. parts: how many rows say what it does. known: their shards and
-    bodies, if they are little and were written here. references: instead of both, its rows on each shard, if it was
-    logged by reference.
+    `modes` is as in `Transaction.modes`, `shards` are the shards that it writes, and `locks` the locks that it holds.
+    `parts` counts the rows that store its operations. `known` caches their shards and bodies if they are small and were
+    written by this process. If it was logged by reference, `references` replaces both, and describes its rows on each
+    shard.
     """
 
     name: str
@@ -99,17 +100,17 @@ class Head:
 
     @property
     def home(self) -> int:
-        """The shard that has its head."""
+        """Return the shard that stores the head."""
         return min(self.shards, default=REFERENCE_SHARD)
 
     @property
     def stored_on(self) -> tuple[int, ...]:
-        """The shards that have its rows."""
+        """Return the shards that store the transaction's rows."""
         return self.shards if self.references else (self.home,)
 
     @property
     def changes(self) -> list[tuple[Hashable, Hashable | None]]:
-        """What it holds exclusively, and what its rows refer to, as `Transaction.locked`."""
+        """Return the transaction's exclusive locks and referenced key values, in the form of `Transaction.locked`."""
         return [found for resource, mode in self.locks if (found := referred(resource, mode))] + [
             (resource[0], resource[1])
             if isinstance(resource[0], tuple)
@@ -121,12 +122,12 @@ class Head:
 
 @dataclass(slots=True, eq=False)
 class Prepared:
-    """One of them, or one that is being prepared: that has no head yet.
+    """A `Prepared` is the in-memory state of a prepared transaction. `head` is None while it is being prepared.
 
-    is_ending: whether somebody ends it now. is_lost: whether another node may have changed what it has locked, or an
-    attempt to end it may have succeeded: until the next `load` nobody knows here. write_sets: by shard, all that its
-    commit writes, if it was prepared here and DuckDB has seen none of it. session: that has prepared it; empty if that
-    was before this process had the locks.
+    `is_ending` is set while a session commits it or rolls it back. `is_lost` means that its state is unknown until the
+    next `load`: another node may have changed the locked data, or an attempt to end it may have succeeded. `write_sets`
+    has all its writes by shard, if it was prepared here and DuckDB has seen none of them. `session` prepared it, and is
+    empty if that was before this process took over the locks.
     """
 
     name: str
@@ -139,9 +140,10 @@ class Prepared:
 
 
 class PreparedTransactions:
-    """Those of a database, as far as this process keeps their locks: in a cluster, the primary does.
+    """This thread-safe registry has the prepared transactions whose locks this process manages.
 
-    active: the transactions of the database, by id. flush: brings all memtables into DuckDB.
+    In a cluster, the primary manages them. `active` has the database's transactions by ID, and `flush` flushes all
+    memtables to DuckDB.
     """
 
     def __init__(
@@ -153,17 +155,17 @@ class PreparedTransactions:
         self._active = active
         self._known: dict[str, Prepared] = {}
         self._guard = threading.Lock()
-        """Held while it is settled who has the locks of one."""
+        """This lock is held while the ownership of a prepared transaction's locks changes."""
         self._tables: set[int] = set()
-        """The shards that are known to have the table."""
+        """These shards are known to have the table `duckraft.prepared`."""
         self._making = threading.Lock()
         self.may_log_once: Callable[[], bool] = lambda: True
-        """Whether every node can replay transactions that are logged by reference."""
+        """This returns whether every node can replay transactions that are logged by reference."""
 
     # Preparing
 
     def reserve(self, name: str, transaction: Transaction) -> Prepared:
-        """Keep a name for a transaction that is being prepared. Raises ProgrammingError for one that is in use."""
+        """Reserve a name for a transaction being prepared. Raises ProgrammingError if it is in use or too long."""
         public = public_name(name)
         if len(public.encode()) > NAME_BYTES_MAX and not (public == name and prepared_in(name)):
             raise ProgrammingError(
@@ -182,9 +184,9 @@ class PreparedTransactions:
             return found
 
     def detach(self, prepared: Prepared, owner: Owner) -> Head:
-        """Let a transaction that has done all it will do keep its locks without its session; what it is.
+        """Detach a transaction and its locks from its session after its last statement, and return its head.
 
-        Raises NotSupportedError if the session has one of these locks itself.
+        Raises NotSupportedError if the session itself holds one of these locks.
         """
         one = prepared.transaction
         one.session = _session(prepared.name)
@@ -207,22 +209,22 @@ class PreparedTransactions:
 
     @contextmanager
     def tables_on(self, numbers: Collection[int]) -> Iterator[Collection[int]]:
-        """While a transaction writes to the tables of these shards; those on which it must first create one."""
+        """Wrap a write to `duckraft.prepared` on these shards. Yield the shards where it must be created first."""
         if self.has_tables(numbers):
             yield ()
             return
-        with self._making:  # Of several transactions DuckDB lets one make it.
+        with self._making:  # DuckDB lets only one of several concurrent transactions create the table.
             yield set(numbers) - self._tables
             self._tables.update(numbers)
 
     def keep(self, prepared: Prepared, head: Head) -> None:
-        """It is prepared."""
+        """Mark a transaction as prepared."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
                 _settle(prepared, head)
 
     def give_up(self, prepared: Prepared) -> None:
-        """It was not prepared, as far as its session knows; whoever has loaded it since knows better."""
+        """Release a transaction whose PREPARE seems to have failed, unless `load` has since found it prepared."""
         with self._guard:
             if prepared.head is None:
                 if self._known.get(prepared.name) is prepared:
@@ -231,13 +233,13 @@ class PreparedTransactions:
 
     @property
     def names(self) -> Sequence[str]:
-        """Of all that are prepared, and not yet known to be over."""
+        """Return the names of all prepared transactions that are not yet known to have ended."""
         with self._guard:
             return [name for name, one in self._known.items() if one.head is not None]
 
     @property
     def unresolved(self) -> Sequence[str]:
-        """These are `names` and the parts of distributed transactions that are being prepared.
+        """Return `names` plus the parts of distributed transactions that are still being prepared.
 
         Such a part may have committed its PREPARE already, and can then be decided without another commit here.
         """
@@ -247,7 +249,7 @@ class PreparedTransactions:
             ]
 
     def orphans(self, sessions: Collection[str]) -> Sequence[str]:
-        """The `names` of those whose session is not among these open ones."""
+        """Return the names of the prepared transactions whose session is not among the open `sessions`."""
         with self._guard:
             return [name for name, one in self._known.items() if one.head and one.session not in sessions]
 
@@ -255,7 +257,7 @@ class PreparedTransactions:
 
     @contextmanager
     def ending(self, name: str, may_end: Callable[[Owner], bool]) -> Iterator[tuple[Prepared, Head]]:
-        """While somebody ends the transaction of a name. Raises errors.Error if there is none, or he may not."""
+        """Claim a prepared transaction in order to end it. Raises errors.Error if it is missing, busy or forbidden."""
         with self._guard:
             found = self._known.get(name)
             if found is None or found.head is None:
@@ -294,13 +296,13 @@ class PreparedTransactions:
             )
 
     def check(self, prepared: Prepared) -> None:
-        """Raise OperationalError if another node has its locks by now, or this one anew."""
+        """Raise OperationalError if the transaction's locks have moved to another node, or were reloaded here."""
         with self._guard:
             if self._known.get(prepared.name) is not prepared:
                 raise _is_changing(prepared.name)
 
     def end(self, prepared: Prepared) -> None:
-        """It is over: its rows are gone, and others may have its locks."""
+        """Forget a transaction whose rows have been deleted, and release its locks."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
                 del self._known[prepared.name]
@@ -309,14 +311,14 @@ class PreparedTransactions:
     # Taking over
 
     def stored(self, instance: duck.Connection) -> Sequence[Head]:
-        """Those that the shards have, the oldest first. Raises errors.Error."""
+        """Return the heads stored on the shards, oldest first. Raises errors.Error."""
         self._flush()
         return _stored(instance)[1]
 
     def load(self, instance: duck.Connection) -> None:
-        """Take over those that the shards have, with their locks, before anybody changes anything.
+        """Load the stored prepared transactions and reacquire their locks, before any write is accepted.
 
-        Raises LockTimeoutError if another transaction has one of the locks: that must end first. Call it again then.
+        Raises LockTimeoutError if another transaction holds one of the locks. Retry after that transaction has ended.
         """
         self._flush()
         self._tables, heads = _stored(instance)
@@ -340,12 +342,12 @@ class PreparedTransactions:
             self._active[one.id] = one
             self._locks.enlist(one.id, one.session)
         known.write_sets = None
-        _settle(known, head)  # Else a session is about to learn that it is prepared.
+        _settle(known, head)  # If it was already known, its session is about to learn that it is prepared.
         for resource, mode in (*head.locks, *_missing_table_locks(head)):
             self._locks.acquire(head.transaction, resource, mode, wait="nowait")
 
     def forget(self) -> None:
-        """Another node has their locks from now on, and may change what was locked here."""
+        """Drop all in-memory state, because another node now manages the locks and may change the locked data."""
         with self._guard:
             self._forget()
 
@@ -359,7 +361,8 @@ class PreparedTransactions:
                 self._let_go(prepared.transaction)
 
     def _let_go(self, transaction: Transaction) -> None:
-        self._staged.discard(transaction.id)  # First: it would conflict with the next holder of the locks.
+        # Discard the staged writes first, or they would conflict with the next holder of the locks.
+        self._staged.discard(transaction.id)
         transaction.state = State.ENDED
         self._active.pop(transaction.id, None)
         self._locks.release_all(transaction.id)
@@ -374,7 +377,7 @@ def _missing_table_locks(head: Head) -> set[tuple[Resource, Mode]]:
 
 
 def _session(name: str) -> str:
-    """What stands for the session of a prepared transaction, which has none."""
+    """Return the pseudo-session that owns the locks of a prepared transaction."""
     return f"prepared {name}"
 
 
@@ -397,9 +400,9 @@ def create_table(target: ShardWriter) -> None:
 def write_by_reference(
     head: Head, writers: Sequence[ShardWriter], targets: Mapping[int, ShardWriter]
 ) -> Head:
-    """Log where the operations of a transaction are; its new head. Raises errors.Error.
+    """Log references to a transaction's operations, and return its updated head. Raises errors.Error.
 
-    writers: its own. targets: write the rows, by shard, and commit under the same name in the WAL as `writers`.
+    `writers` are the transaction's own. `targets` write the rows, by shard, and commit under the same name in the WAL.
     """
     references = []
     for writer in writers:
@@ -412,9 +415,9 @@ def write_by_reference(
 
 
 def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter) -> Head:
-    """Write and log the operations of a large transaction; its new head. Raises errors.Error.
+    """Store and log a large transaction's operations, and return its updated head. Raises errors.Error.
 
-    writers: its own. home: writes on its home.
+    `writers` are the transaction's own, and `home` writes to its home shard.
     """
     parts, table = 0, _table(head.home)
     for writer in writers:
@@ -430,13 +433,13 @@ def write_by_value(head: Head, writers: Sequence[ShardWriter], home: ShardWriter
 
 
 def with_operations(head: Head, writers: Sequence[ShardWriter]) -> Head:
-    """The head of a small transaction, which includes its operations. writers: its own."""
+    """Return the head of a small transaction with the operations of its `writers` included."""
     known = tuple((writer.number, body) for writer in writers for body in writer.bodies())
     return replace(head, parts=len(known), known=known)
 
 
 def head_rows(head: Head) -> WriteSet:
-    """What stores a head on its home, with the operations that it includes."""
+    """Return the write set that stores a head and its included operations on the home shard."""
     writes = WriteSet()
     for part, (number, body) in enumerate([(head.home, _encode(head)), *head.known]):
         writes.put(_LAYOUT, (head.transaction, part), None, (head.transaction, part, number, body), None)
@@ -444,7 +447,7 @@ def head_rows(head: Head) -> WriteSet:
 
 
 def ending_rows(head: Head, write_sets: Mapping[int, WriteSet]) -> dict[int, WriteSet]:
-    """By shard: what deletes `head_rows`, and makes these writes. They stay as they are, for another attempt."""
+    """Return write sets by shard that delete `head_rows` and apply `write_sets`, which stay intact for a retry."""
     found = {number: WriteSet() for number in (head.home, *write_sets)}
     for number, writes in write_sets.items():
         found[number].extend(writes)
@@ -460,9 +463,9 @@ def operations(
     shards: Collection[int],
     pinned: Mapping[int, Bodies | None],
 ) -> Iterator[tuple[int, bytes]]:
-    """What a transaction does on some shards, as (shard, encoded operations), in order. Raises errors.Error.
+    """Yield a transaction's (shard, encoded operations) pairs for `shards`, in order. Raises errors.Error.
 
-    pinned: by shard, what `PinnedParts.ending` has given.
+    `pinned` has the result of `PinnedParts.ending` for each shard.
     """
     try:
         if head.references:
@@ -490,7 +493,7 @@ def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
 
 
 def _is_changing(name: str) -> OperationalError:
-    """That another node, or an earlier attempt, may have ended a transaction; the next primary will know."""
+    """Return the error for a transaction that another node or attempt may have ended. The next primary resolves it."""
     return OperationalError(
         f'the outcome of prepared transaction "{name}" is still being resolved',
         sqlstate="57P03",
@@ -504,7 +507,7 @@ def _table(number: int) -> str:
 
 
 def _stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
-    """The shards that have the table, and what is in it."""
+    """Return the shards that have the table `duckraft.prepared`, and the heads in it, oldest first."""
     with closing(instance.cursor()) as connection:
         databases = duck.rows(
             connection,
@@ -521,7 +524,7 @@ def _stored(instance: duck.Connection) -> tuple[set[int], list[Head]]:
 
 
 def _encode(head: Head) -> bytes:
-    """The version of what follows, then the fields of a head, as one value."""
+    """Serialize a head as one value, which starts with its format version."""
     owner = head.owner.user, head.owner.identity
     locks = tuple((resource, int(mode)) for resource, mode in head.locks)
     parts: list[bytes] = []
@@ -538,7 +541,7 @@ def _encode(head: Head) -> bytes:
 
 
 def _decode(body: bytes) -> Head:
-    """What `_encode` wrote. Raises LogDamagedError."""
+    """Deserialize a head. Raises LogDamagedError."""
     (version, *fields), _ = read_value(body, 0)
     if version not in (_BY_VALUE, _BY_REFERENCE):
         raise LogDamagedError(

@@ -1,7 +1,7 @@
-"""The body of a COMMIT or OPERATIONS record: for each shard, its number, a length, and its encoded operations.
+"""This module encodes the body of a COMMIT or OPERATIONS record: each shard's number, length and operations.
 
-Promises: what was encoded decodes to the same values; any other body raises LogDamagedError.
-Leaves to others: what the operations mean (`storage/operations.py`), checksums and headers (`storage/log.py`).
+Encoding is lossless, and a malformed body raises LogDamagedError. `storage/operations.py` interprets the operations,
+and `storage/log.py` adds checksums and headers.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ _PART = struct.Struct("<iQ")
 
 
 def encode(operations: Mapping[int, bytes]) -> list[bytes]:
-    """The pieces of a body; the operations are not copied."""
+    """Return the body as a list of byte strings, without copying the operations."""
     pieces: list[bytes] = []
     for number, encoded in operations.items():
         pieces += (_PART.pack(number, len(encoded)), encoded)
@@ -23,7 +23,7 @@ def encode(operations: Mapping[int, bytes]) -> list[bytes]:
 
 
 def decode(body: bytes) -> dict[int, bytes]:
-    """The operations by shard. Raises LogDamagedError."""
+    """Return a body's encoded operations by shard. Raises LogDamagedError."""
     operations, at = {}, 0
     while at + _PART.size <= len(body):
         number, length = _PART.unpack_from(body, at)

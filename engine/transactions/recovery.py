@@ -1,8 +1,9 @@
-"""Recovery: each shard replays the commits that follow its last checkpoint, after a crash or a failure of DuckDB.
+"""This module replays the commits after each shard's last checkpoint, following a crash or a failure of DuckDB.
 
-Promises: afterwards every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery
-changes nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
-Leaves to others: the files (`storage`), the catalog (`commands/ddl/recovery.py`).
+Afterwards, every transaction is on all its shards or on none. Nothing is logged, so a crash during recovery changes
+nothing. An index that rejects committed rows is dropped, because it holds nothing that its table lacks.
+
+`storage` manages the files, and `commands/ddl/recovery.py` recovers the catalog.
 """
 
 from __future__ import annotations
@@ -26,13 +27,16 @@ from .store import ShardStore
 
 _BATCH_COMMITS = 1024
 _BATCH_BYTES = 4 << 20
-"""The limits of what a shard replays in one DuckDB transaction."""
+"""A shard replays at most this much in one DuckDB transaction."""
 _NOT_THE_RECORDS_FAULT = ("53", "58")
 """The SQLSTATE classes for a lack of resources and for I/O errors, which must not be reported as corruption."""
 
 
 class Commit(NamedTuple):
-    """One shard's part of a commit. earlier: reads the operations logged ahead. last: those in the COMMIT itself."""
+    """A `Commit` is one shard's part of a commit.
+
+    `earlier` reads the operations that were logged ahead, and `last` has those in the COMMIT record itself.
+    """
 
     number: int
     sequence: int
@@ -76,7 +80,7 @@ def replay(
 
 
 def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[Commit]:
-    """Yield the commits that the shard files lack, and have the WAL retain them."""
+    """Yield the commits that the shard files lack, and mark them for retention in the WAL."""
     for number in applied:
         wal.shard_log(number).size_bytes = 0
     earlier: dict[tuple[str, int], list[int]] = {}
@@ -102,7 +106,7 @@ def _bodies(wal: LocalWal, number: int, sequences: Sequence[int]) -> Iterator[by
 
 
 class _Replay:
-    """Replays one shard's commits in batches. dropped: the indexes that rejected committed rows."""
+    """A `_Replay` applies one shard's commits in batches. `dropped` lists indexes that rejected committed rows."""
 
     def __init__(self, store: ShardStore, connection: duck.Connection, memory: MemoryBudget) -> None:
         self.dropped: list[ExpressionIndex] = []
@@ -115,7 +119,7 @@ class _Replay:
         shard.use(connection, store.number)
 
     def add(self, commit: Commit) -> None:
-        """Take the next commit. Raises errors.Error."""
+        """Add a commit to the batch, and apply the batch if it is full. Raises errors.Error."""
         self._batch.append(commit)
         self._batch_bytes += len(commit.last)
         if len(self._batch) >= _BATCH_COMMITS or self._batch_bytes >= _BATCH_BYTES:
@@ -145,7 +149,7 @@ class _Replay:
                 ) from None
 
     def _drop_indexes(self, batch: Sequence[Commit]) -> bool:
-        """Retry without the indexes that reject the rows; whether that succeeded."""
+        """Retry a batch without the indexes that reject its rows, and return whether that succeeded."""
         try:
             self._run(batch)
             refusing = indexes_refusing(self._connection, self._store.number)
@@ -168,7 +172,7 @@ class _Replay:
         self._store.applied = batch[-1].sequence
 
     def _run(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> KeyedWrites:
-        """Begin a transaction with these commits. without: indexes that are not created."""
+        """Begin a transaction and run these commits in it, skipping the DDL of the indexes in `without`."""
         keyed = KeyedWrites(self._store.key_maps, self._connection)
         keyed.begin()
         for operation in joined(self._operations(batch)):

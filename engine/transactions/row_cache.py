@@ -1,10 +1,11 @@
-"""Rows of one shard as DuckDB has them, by primary key, and which keys have no row.
+"""This module caches a shard's rows in DuckDB by primary key, and also which keys have no row.
 
 A *page* is a range of 1,024 integer keys, or one key of another type. If keys are stored in order, DuckDB reads a whole
 page in the time of two rows, and 16 pages in the time of four. A whole page is held by column, which takes a fifth of
 the memory. All its other keys are known to be free, so inserts need no further read.
-Promises: nothing is stored that was read before a change which the cache was told of. Memory is bounded, and the least
-recently used page leaves first. Safe for threads; no lock is held while DuckDB runs.
+
+A read that overlaps a write reported to the cache is not stored. Memory is bounded, and the least recently used page is
+evicted first. The cache is thread-safe, and holds no lock while DuckDB runs.
 """
 
 from __future__ import annotations
@@ -30,26 +31,26 @@ from .key_map import Candidates, KeyMaps
 from .write_set import ENTRY_BYTES, INEXACT, UNKNOWN, RowLayout, TableKey, WriteSet, size_of
 
 LONGEST_BYTES = 4000
-"""Of a value in a cache or write set. DuckDB's indexes take at least so many."""
+"""A value in a cache or write set has at most this size. DuckDB's indexes accept at least as much."""
 PAGE_BITS = 10
 _PAGE_BYTES = 500
 _SETTLED_MISSES = 8
-"""After so many misses with no other kind of write to a table, its cached rows are likely to stay for a while."""
+"""After this many misses with only point writes to a table, its cached rows are likely to stay for a while."""
 _MAPPED_MISSES = 64
 _SMALL_ROWS = 100_000
 _CHEAP_PAGE = 6.0
-"""A page that costs no more than so many single rows is read for its first miss, as long as there is room."""
+"""A page that costs no more than this many single rows is read on its first miss, if the cache has space."""
 _SMOOTHING = 0.25
 _RUN_BITS = 4
 """The first miss in an aligned run of 16 pages reads them all, once the size of the table's pages is known."""
 _RUN_BYTES = 4 << 20
-"""Unless they would take more than this. Pages whose texts are too long for that are left out."""
+"""A run is not read if it would exceed this size. Pages whose strings are too long for it are left out."""
 _TOO_LONG = 2
-"""In place of whether a row is inexact: a run does not have all of it."""
+"""This value replaces a row's inexact flag if the query for a run omitted one of its long values."""
 
 
 class _Block:
-    """All rows of a page at the time when it was read. rows: as `_row_sql` gives them, in the order of keys."""
+    """A `_Block` stores all rows of a page by column, as they were read. `rows` come from `_row_sql`, in key order."""
 
     __slots__ = ("_columns", "_is_inexact", "_keys", "is_whole", "size_bytes")
 
@@ -72,7 +73,7 @@ class _Block:
 
 
 def _packed(column: Sequence[Any]) -> Sequence[Any]:
-    """Integers in 8 bytes each, unless one is NULL or larger."""
+    """Pack a column of integers into 8 bytes each, unless a value is NULL or too large."""
     if column and type(column[0]) is int:
         with suppress(TypeError, OverflowError):
             return array("q", column)
@@ -81,7 +82,7 @@ def _packed(column: Sequence[Any]) -> Sequence[Any]:
 
 @dataclass(slots=True)
 class _Page:
-    """rows: those that were read alone, or written since `block` was read."""
+    """A `_Page` is a cache entry. Its `rows` were read individually, or written since `block` was read."""
 
     block: _Block | None = None
     rows: dict[Key, Row | None] = field(default_factory=dict)
@@ -90,11 +91,14 @@ class _Page:
 
 @dataclass(slots=True)
 class _Table:
-    """cost_s: the CPU time of reading one row, and of reading a whole page; 0 until it was measured.
+    """A `_Table` holds the cache statistics of one table.
 
-    pages: those that are cached. misses: since they were last dropped. page_bytes: of the last page that was read.
-    was_free: whether the last miss found no row. Inserts of scattered keys gain nothing from pages.
-    greatest: no key is greater, if that is known. Ascending text keys, as of two-phase commits, then need no read.
+    - `cost_s` has the CPU time to read one row and to read a whole page, or 0 until measured.
+    - `pages` are the cached pages, and `misses` counts the misses since they were last dropped.
+    - `page_bytes` is the size of the last page read.
+    - `was_free` is true if the last miss found no row. Inserts of scattered keys gain nothing from pages.
+    - `greatest` is an upper bound on the keys, if known. Ascending text keys, such as those of two-phase commits, then
+      need no read.
     """
 
     layout: RowLayout
@@ -107,9 +111,9 @@ class _Table:
 
 
 class RowCache:
-    """query: runs one on the shard. clock: the CPU time of the calling thread.
+    """A `RowCache` caches the rows of one shard, which it reads with `query`.
 
-    sees_latest: False if `query` runs in a transaction.
+    `clock` returns the calling thread's CPU time. `sees_latest` is false if `query` runs inside a transaction.
     """
 
     def __init__(
@@ -126,7 +130,7 @@ class RowCache:
         self.limit_bytes = 1 << 20
         self.size_bytes = self.hits = self.misses = 0
         self.is_checkpointing = False
-        """Whether DuckDB takes no writes now, and keeps its indexes locked."""
+        """This is true while DuckDB accepts no writes and keeps its indexes locked."""
         self._number = number
         self._query = query
         self._clock = clock
@@ -134,11 +138,11 @@ class RowCache:
         self._pages: OrderedDict[tuple[str, Key], _Page] = OrderedDict()
         self._tables: dict[str, _Table] = {}
         self._generation = 0
-        """Counts the beginnings and ends of changes."""
+        """This counter increases at the start and end of every write."""
         self._changing = 0
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """The row, None, INEXACT, or UNKNOWN for a miss."""
+        """Return the cached row, None if the key has no row, INEXACT, or UNKNOWN on a miss."""
         name = layout.name, page_of(key)
         with self._lock:
             page = self._pages.get(name)
@@ -154,7 +158,7 @@ class RowCache:
             return row
 
     def load(self, layout: RowLayout, key: Key, *, expects_neighbors: bool = False) -> Row | None:
-        """Read a row from DuckDB, and keep it. Raises errors.Error."""
+        """Read a row from DuckDB, cache it and return it. Raises errors.Error."""
         name = layout.name, page_of(key)
         with self._lock:
             table = self._count_miss(layout)
@@ -195,7 +199,7 @@ class RowCache:
         return ((greatest or b"").decode(),) if count < _SMALL_ROWS else None
 
     def note_miss(self, layout: RowLayout) -> bool:
-        """Whether a table's rows are likely to stay cached for a while. If not, this counts in place of `load`."""
+        """Return whether a table's rows are likely to stay cached. If not, count the miss as `load` would."""
         with self._lock:
             table = self._table(layout)
             is_settled = table.misses >= _SETTLED_MISSES
@@ -218,7 +222,10 @@ class RowCache:
 
     @contextmanager
     def changing(self, writes: WriteSet | None, tables: Set[TableKey] | None = None) -> Iterator[None]:
-        """While DuckDB commits these writes or, for None, any writes to these tables; for None, to any."""
+        """Wrap a DuckDB commit of `writes`, and update the cache with them.
+
+        If `writes` is None, invalidate `tables` instead, or all tables if that is None too.
+        """
         with self._lock:
             self._changing += 1
             self._generation += 1
@@ -244,7 +251,7 @@ class RowCache:
                 self._store(page, key, row)
 
     def _table(self, layout: RowLayout) -> _Table:
-        """Begins anew for another version of the catalog: DDL may have changed any row."""
+        """Return a table's state. A new catalog version clears the cache, because DDL may have changed any row."""
         if layout.name in self._tables and self._tables[layout.name].layout is not layout:
             self._generation += 1
             self._pages.clear()
@@ -262,7 +269,7 @@ class RowCache:
         return self._pages.setdefault(name, _Page())
 
     def _page_pays(self, table: _Table, name: tuple[str, Key]) -> bool:
-        """Whether it is cheap and there is room, or its single rows have already cost as much as all of it."""
+        """Return whether to read a whole page: it is cheap and fits, or its single rows have already cost as much."""
         row_s, page_s = table.cost_s
         if (
             table.misses > _SETTLED_MISSES
@@ -274,7 +281,7 @@ class RowCache:
         return name in self._pages and len(self._pages[name].rows) * row_s >= page_s
 
     def _pages_to_read(self, table: _Table, page: Key) -> range:
-        """The number of a page alone, or those of its run."""
+        """Return the page numbers to read for a miss: the page alone, or its whole run."""
         *prefix, number = page
         first = number >> _RUN_BITS << _RUN_BITS
         run = range(first, first + (1 << _RUN_BITS))
@@ -323,7 +330,8 @@ class RowCache:
         )
         if maps is None or mapped is None or not (maps.is_large() or self._keeps_missing(layout, key)):
             return None
-        from .duckdb_hash import hash_value, is_computable  # Late: it loads the sharding strategies.
+        # Imported lazily: it loads the sharding strategies.
+        from .duckdb_hash import hash_value, is_computable
 
         if is_computable(mapped, self._key_maps.connect):
             hashes: Row = (hash_value(mapped, key),)
@@ -358,7 +366,7 @@ class RowCache:
     def _select(
         self, columns: str, layout: RowLayout, key: Key, wanted: str | None, rows: str = ""
     ) -> list[Row]:
-        """A query by key. wanted: the condition on the key's last column, if that is not to be a parameter."""
+        """Select rows by key. `wanted` is a literal condition that replaces the last key column's parameter."""
         conditions, values = [f"{name} = ?::{kind}" for name, kind in layout.key], list(key)
         if wanted is not None:  # DuckDB binds a statement with parameters twice.
             conditions[-1] = f"{layout.key[-1][0]} {wanted}"
@@ -388,18 +396,18 @@ class RowCache:
 
 
 def page_of(key: Key) -> Key:
-    """The page that has a key."""
+    """Return the page that contains a key."""
     last = key[-1]
     return (*key[:-1], last >> PAGE_BITS) if type(last) is int else key
 
 
 def _row_sql(layout: RowLayout) -> str:
-    """The values of a row, followed by whether it is inexact."""
+    """Return the select list for a row's values, followed by its inexact flag."""
     return f"{_bounded(layout, LONGEST_BYTES)}, {layout.is_inexact}"
 
 
 def _run_sql(layout: RowLayout) -> str:
-    """As `_row_sql`, with texts so short that a whole run of them has at most `_RUN_BYTES`."""
+    """Return a select list like `_row_sql`, with strings so short that a run fits in `_RUN_BYTES`."""
     texts = [column for column in layout.fields[len(layout.key) :] if _length_sql(*column)]
     longest_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
     is_long = " OR ".join(is_long_sql(*column, longest_bytes) for column in texts) or "false"
@@ -408,7 +416,7 @@ def _run_sql(layout: RowLayout) -> str:
 
 
 def _bounded(layout: RowLayout, longest_bytes: int) -> str:
-    """The columns without their long values, of which a page could have gigabytes."""
+    """Return a select list that replaces long values with NULL, since a page could hold gigabytes of them."""
     return ", ".join(
         f"CASE WHEN NOT {long} THEN {name} END"
         if at >= len(layout.key) and (long := is_long_sql(name, kind, longest_bytes))
@@ -418,7 +426,7 @@ def _bounded(layout: RowLayout, longest_bytes: int) -> str:
 
 
 def is_long_sql(name: str, kind: str, longest_bytes: int = LONGEST_BYTES) -> str:
-    """SQL for whether the value of a column has more than so many bytes; empty if none of its type can."""
+    """Return SQL that tests whether a column exceeds `longest_bytes`, or "" if its type cannot."""
     return f"{length} > {longest_bytes}" if (length := _length_sql(name, kind)) else ""
 
 

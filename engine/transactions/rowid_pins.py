@@ -19,17 +19,17 @@ _POLL_S = 0.02
 
 
 class RowidPins:
-    """The pins of one database. It is safe for threads. active: the open transactions, whose pins end with them."""
+    """This thread-safe class tracks a database's pins. A pin ends when its transaction leaves `active`."""
 
     def __init__(self, active: Mapping[str, Transaction]) -> None:
         self.refused: int | None = None
-        """The shard on which new pins have to wait."""
+        """New pins on this shard have to wait."""
         self._pauses_scans = False
         self._active = active
         self._changed = threading.Condition(threading.Lock())
 
     def pin(self, transaction: Transaction, numbers: Collection[int]) -> None:
-        """Pin shards, after the step of compaction that has begun on one. Raises errors.Error for a cancel."""
+        """Pin shards, first waiting for any compaction step on them. Raises errors.Error if canceled."""
         with self._changed:
             while self.refused in numbers and self.refused not in transaction.pinned_shards:
                 interruption.check()
@@ -37,7 +37,7 @@ class RowidPins:
             transaction.pinned_shards = transaction.pinned_shards.union(numbers)
 
     def admit_scan(self, numbers: Collection[int]) -> None:
-        """Return when a query may take a snapshot of these shards. Raises errors.Error for a cancel."""
+        """Wait until a query may take a snapshot of these shards. Raises errors.Error if canceled."""
         if self._pauses_scans:
             with self._changed:
                 while self._pauses_scans and self.refused in numbers:
@@ -45,7 +45,7 @@ class RowidPins:
                     self._changed.wait(_POLL_S)
 
     def pause_scans(self) -> None:
-        """Have new queries of the shard wait too, until `refusing` ends. This is needed only to free space."""
+        """Block new queries of the shard too, until `refusing` ends. This is needed only to free space."""
         self._pauses_scans = True
 
     def is_pinned(self, number: int) -> bool:
@@ -54,7 +54,7 @@ class RowidPins:
 
     @contextmanager
     def refusing(self, number: int) -> Iterator[None]:
-        """Have new pins of a shard wait. An earlier pin may be waiting for them, so the block needs a timeout."""
+        """Block new pins of a shard. An earlier pin may be waiting for them, so the block needs a timeout."""
         with self._changed:
             invariant(self.refused is None, "one shard is compacted at a time")
             self.refused = number

@@ -1,9 +1,8 @@
-"""First updater wins: whether what a snapshot wants to change was changed by a commit that it does not show.
+"""This module detects write conflicts under snapshot isolation, by the first-updater-wins rule.
 
-DuckDB tells for most changes of one row, and not for a row that one transaction changes and the other deletes; this
-tells for all, in the size in which locks are taken: one key, or all of a table's rows on a shard.
-Promises: no transaction on a snapshot changes what a later commit has changed. Nothing is kept while there are no
-snapshots. Safe for threads.
+DuckDB detects most conflicts on a row, but not an update against a concurrent delete. This module detects all of them
+at lock granularity: one key, or all of a table's rows on a shard. No transaction can therefore write what a commit
+after its snapshot has written. Nothing is recorded while there are no snapshots.
 """
 
 from __future__ import annotations
@@ -12,11 +11,11 @@ import threading
 from collections.abc import Hashable, Iterable
 
 Locked = tuple[Hashable, Hashable | None]
-"""A table's rows on a shard, and the key of those that are meant; None for all of them."""
+"""A lock target is the resource for a table's rows on a shard, and a key or None for all rows."""
 
 
 class Snapshots:
-    """What was changed since the oldest snapshot that a transaction holds."""
+    """This thread-safe class records what has been written since the oldest open snapshot."""
 
     def __init__(self) -> None:
         self._held: list[int] = []
@@ -25,12 +24,12 @@ class Snapshots:
         self._lock = threading.Lock()
 
     def hold(self, snapshot: int) -> None:
-        """A transaction has begun to read as of this number of commits."""
+        """Register a snapshot, identified by the number of the last commit that it sees."""
         with self._lock:
             self._held.append(snapshot)
 
     def let_go(self, snapshot: int) -> None:
-        """That transaction has ended."""
+        """Unregister a snapshot when its transaction ends."""
         with self._lock:
             self._held.remove(snapshot)
             if not self._held:
@@ -38,7 +37,7 @@ class Snapshots:
                 self._parts.clear()
 
     def changed(self, commit: int, locked: Iterable[Locked]) -> None:
-        """The commit of this number has changed this. It still holds its locks."""
+        """Record what a commit has written. The commit must still hold its locks."""
         if not self._held:
             return
         with self._lock:
@@ -46,12 +45,12 @@ class Snapshots:
                 self._keys[whole, key] = self._parts[whole] = commit
 
     def changed_since(self, snapshot: int) -> list[Hashable]:
-        """The wholes of which anything was changed after a snapshot that is held."""
+        """Return the resources in which anything was written after a registered snapshot."""
         with self._lock:
             return [whole for whole, commit in self._parts.items() if commit > snapshot]
 
     def is_stale(self, snapshot: int, whole: Hashable, key: Hashable | None) -> bool:
-        """Whether a key, or for None any row of the whole, was changed after the snapshot."""
+        """Return whether a key, or for None any row of the resource `whole`, was written after the snapshot."""
         if key is None:
             return self._parts.get(whole, 0) > snapshot
         return max(self._keys.get((whole, key), 0), self._keys.get((whole, None), 0)) > snapshot

@@ -1,10 +1,11 @@
-"""The open DuckDB transactions of prepared transactions, so that COMMIT PREPARED need not execute anything again.
+"""This module keeps prepared transactions open in DuckDB, so that COMMIT PREPARED need not run them again.
 
 They are only a cache of the stored operations (`prepared.py`) and may be discarded at any time. Every checkpoint
 discards them, because DuckDB cannot write one while they are open.
-Promises: each connection is either taken once or rolled back. When a method returns, no rollback is still under way, so
-the caller may write the same rows. Safe for threads.
-Leaves to others: the locks that keep the staged writes valid (`prepared.py`), committing them (`writer.py`).
+
+Each connection is either taken once or rolled back. When a method returns, no rollback is still in progress, so the
+caller may write the same rows. `prepared.py` holds the locks that keep staged writes valid, and `writer.py` commits
+them.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 
 CHECKPOINT_DELAY_S = 30.0
-"""How long automatic checkpoints are deferred at most. A large load makes one due just when it is prepared."""
+"""Automatic checkpoints are deferred at most this long. A large load makes one due just when it is prepared."""
 
 
 class StagedWrites:
-    """Those of one database, by transaction id and shard. clock: monotonic, in seconds."""
+    """This thread-safe class holds staged connections by transaction ID and shard. `clock` is monotonic, in seconds."""
 
     def __init__(self, clock: Callable[[], float], memory: MemoryBudget | None = None) -> None:
         self._memory = memory or MemoryBudget()
@@ -55,7 +56,7 @@ class StagedWrites:
                 self._deferred_since_s = None
 
     def defers_checkpoint(self) -> bool:
-        """Whether an automatic checkpoint that is due should wait, because it would discard large writes."""
+        """Return whether a due automatic checkpoint should wait, because it would discard large writes."""
         with self._lock:
             if not self._large:
                 return False

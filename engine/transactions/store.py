@@ -1,12 +1,12 @@
-"""One shard as its transactions see it: the log is the truth, DuckDB's file is the log's state machine.
+"""This module manages one shard for its transactions. The WAL is authoritative, and the DuckDB file follows it.
 
-Whoever commits puts an entry into the log, makes it durable, and only then commits in DuckDB, in the order of the log.
-The file changes only by checkpoints. Each notes in it which entry the shard has come to, so that after a crash it is
-known what is missing.
-Promises: commits are applied in the order of the log. Point writes commit during a checkpoint, and stay in the memtable
-until it has ended. After an fsync that failed the shard takes no more changes until
-the database is opened again.
-Leaves to others: commits (`commit.py`), what a crash left behind (`recovery.py`), failures of DuckDB (`supervisor.py`).
+A commit appends a WAL record, makes it durable, and only then commits in DuckDB, in WAL order. The file changes only at
+checkpoints. Each checkpoint stores the last applied sequence number in the file, so recovery knows what to replay.
+
+Point writes commit during a checkpoint, and stay in the memtable until it ends. After a failed fsync, the shard rejects
+writes until the database is reopened.
+
+See `commit.py` for commits, `recovery.py` for crash recovery, and `supervisor.py` for failures of DuckDB.
 """
 
 from __future__ import annotations
@@ -38,26 +38,26 @@ from .write_set import TableKey, WriteSet
 
 CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
-"""A checkpoint is due when so much was logged since the last one: replaying as much takes some seconds."""
+"""A checkpoint is due once this much has been logged since the last one, which takes a few seconds to replay."""
 
 _AGAIN_PART = 16
-"""Where a checkpoint could not be written, after which part of that it is tried again."""
+"""A failed checkpoint is retried after the checkpoint interval divided by this."""
 
 _INDEX_PART = 64
-"""After which part it is due while indexes exceed the memory limit: it releases the index blocks that it writes."""
+"""The interval is divided by this while indexes exceed the memory limit, as a checkpoint frees their blocks."""
 _MOST_DOUBLINGS = 4
 
 KEPT_TEXTS = 128
 LONGEST_KEPT_TEXT = 8192
-"""How many texts are kept parsed, and how many characters the longest of them has."""
+"""These limit the number of cached parsed statements, and the length of each in characters."""
 
 
 class ShardStore:
-    """Shared by all sessions. Safe for threads.
+    """A `ShardStore` is the state of shard `number` that all sessions share. It is thread-safe.
 
-    number: of the shard. log: None for a database in memory. mutex: excludes commits, as for a checkpoint. commits: how
-    many were applied since the shard was opened. failure: why the shard takes no more changes until the database is
-    opened again; None while all is well.
+    `log` is None for an in-memory database. `mutex` excludes commits, as a checkpoint needs. `commits` counts the
+    commits applied since the shard was opened. `failure`, if set, is why the shard rejects writes until the database is
+    reopened.
     """
 
     def __init__(
@@ -96,16 +96,16 @@ class ShardStore:
         self._due_bytes = CHECKPOINT_BYTES
         self._due_sequence = CHECKPOINT_ENTRIES if log is None else log.last_sequence + CHECKPOINT_ENTRIES
         self._failed_checkpoints = 0
-        """How many in a row have run out of memory. Each doubles the reserve of the next."""
+        """This counts consecutive checkpoints that ran out of memory. Each doubles the reserve of the next."""
         self._copies = 0
-        """How many copies are made of the shard's file now."""
+        """This counts the copies of the shard's file that are in progress."""
         self._backups = 0
         self.overrun_backups = 0
-        """How often its file may have changed under a backup."""
+        """This counts how often the file may have changed while a backup was copying it."""
         self.use(instance)
 
     def use(self, instance: duck.Connection) -> None:
-        """Work with the shard's file as this instance has just attached it: all later commits have to be replayed."""
+        """Switch to an instance that has just attached the shard's file. All later commits must then be replayed."""
         self._instance = instance
         self._pool = ConnectionPool(instance, self.number)
         self.key_maps = KeyMaps(self.number, self._pool.connect, self._catalog, self._scratch)
@@ -115,11 +115,11 @@ class ShardStore:
         self.pinned = PinnedParts(instance, self.mutex, self.memory)
 
     def read_applied(self) -> None:
-        """Find out how far the shard's file has come. Raises errors.Error."""
+        """Read the last applied sequence number from the shard's file. Raises errors.Error."""
         self.applied = shard.last_applied(self._instance, self.number)
 
     def begin_log_anew(self) -> None:
-        """The shard's file is a copy, and its log a new one. Raises errors.Error."""
+        """Clear the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
         shard.forget_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
 
     def _note_applied(self, sequence: int) -> None:
@@ -134,7 +134,7 @@ class ShardStore:
         self._execute(connection, f"SELECT 1 FROM {tables} LIMIT 0")
 
     def check(self) -> None:
-        """Raise OperationalError if the shard takes no more changes, or none until a restart has ended."""
+        """Raise OperationalError if the shard rejects writes, permanently or until a restart has finished."""
         self.supervisor.check()
         if self.failure is not None:
             raise OperationalError(
@@ -144,11 +144,11 @@ class ShardStore:
             )
 
     def fail(self, error: Error) -> None:
-        """Take no more changes, for the first such reason, until the database is opened again."""
+        """Reject writes until the database is reopened. Only the first error is recorded."""
         self.failure = self.failure or error
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """As `CommitLog.append`."""
+        """Check that the shard is writable, and append a record. See `CommitLog.append`."""
         if (
             kind is not EntryKind.ABORT or self.failure is not None
         ):  # A restart must not retain aborted records.
@@ -158,11 +158,11 @@ class ShardStore:
         return self.log.append(kind, transaction, body)
 
     def keep_log(self, transaction: str) -> None:
-        """A transaction is about to log operations, which the WAL retains until its commit or `abort`."""
+        """Register a transaction that is about to log operations, which the WAL retains until it ends."""
         self.uncommitted.add(transaction)
 
     def abort(self, transaction: str) -> None:
-        """Say in the log that a transaction came to nothing. Never raises: without an outcome it did so too."""
+        """Log that a transaction was aborted. Never raise, since a transaction with no outcome counts as aborted."""
         if transaction in self.uncommitted:
             self.uncommitted.discard(transaction)
             with suppress(Error):
@@ -176,17 +176,17 @@ class ShardStore:
         staged: duck.Connection | None = None,
         tables: Set[TableKey] | None = None,
     ) -> None:
-        """Commit an open DuckDB transaction as the entry of this sequence. Called in WAL order, inside the gate.
+        """Commit an open DuckDB transaction as WAL record `sequence`. Call this in WAL order, inside the gate.
 
-        staged: a second transaction that belongs to the same entry. No checkpoint can come between the two. tables: all
-        that they have written, if that is known.
-        If DuckDB fails, the instance is down before the gate opens, and its restart replays the entry.
+        `staged` is a second transaction of the same record, and no checkpoint can come between the two. `tables` are
+        all tables that they wrote, if known. If DuckDB fails, the instance is marked down before the gate opens, and
+        its restart replays the record.
         """
         self.committed = sequence
         if self.supervisor.is_down:
             return
         try:
-            self.memtable.flush()  # Seldom: whoever commits has done it before the log had anything.
+            self.memtable.flush()  # This rarely has work, since the commit flushed before it was logged.
             with interruption.undisturbed(), self.memtable.cache.changing(None, tables), keyed.committing():
                 if staged is not None:
                     self._execute(staged, "COMMIT")
@@ -200,28 +200,28 @@ class ShardStore:
     def checkpoint(
         self, *, is_urgent: bool = False, before_writing: Callable[[], None] = lambda: None
     ) -> bool:
-        """Bring what was applied into the shard's file, and take from the log what is not needed any more.
+        """Write the applied commits to the shard's file and truncate the WAL. Return whether that was possible.
 
-        Whether it was done: DuckDB cannot while a reader still sees rows that were changed since. Raises errors.Error;
-        what was committed is in the log all the same. is_urgent: a backup that is copying the file has to begin anew.
-        before_writing: is called once DuckDB takes no more commits on the shard.
+        DuckDB cannot checkpoint while a reader still sees rows that have since changed. With `is_urgent`, a backup that
+        is copying the file has to start over. `before_writing` is called once DuckDB accepts no more commits on the
+        shard. Raises errors.Error, in which case the commits are still safe in the WAL.
         """
         with self.mutex:
             return self._checkpoint(is_urgent=is_urgent, before_writing=before_writing)
 
     @property
     def is_being_copied(self) -> bool:
-        """Whether a backup or another node is copying the shard's file, which postpones checkpoints."""
+        """Return whether a backup or another node is copying the shard's file, which postpones checkpoints."""
         return bool(self._copies or self._backups)
 
     @contextmanager
     def backing_up(self, position: Callable[[], int]) -> Iterator[int | None]:
-        """Write a checkpoint, and then only urgent ones. Raises as `checkpoint`.
+        """Write a checkpoint, and allow only urgent ones during the block. Raises like `checkpoint`.
 
-        Gives what `position` said before the shard's next commit; None if none could be written.
+        Yield the result of `position` from before the shard's next commit, or None if no checkpoint was possible.
         """
         with self.mutex:
-            # Point writes go on during the first, which leaves little for the second.
+            # Point writes continue during the first checkpoint, which leaves little work for the second.
             found = position() if self._checkpoint() and self._checkpoint(is_exclusive=True) else None
             self._backups += 1
         try:
@@ -232,7 +232,7 @@ class ShardStore:
 
     @contextmanager
     def without_checkpoints(self) -> Iterator[None]:
-        """While the shard's file is copied: commits go on, and the file stays as it is."""
+        """Suspend checkpoints so that the shard's file can be copied. Commits continue."""
         with self.mutex:
             self._copies += 1
         try:
@@ -252,7 +252,8 @@ class ShardStore:
         if self._copies or (self._backups and not is_urgent) or self.pinned.blocks_checkpoint:
             return False
         self.overrun_backups += self._backups
-        self._staged.discard()  # On all shards: a writer also has a snapshot of those that it has read.
+        # Discard on all shards, because a writer also has snapshots of the shards that it has read.
+        self._staged.discard()
         self.memtable.flush()
         crashpoints.reach("checkpoint-begun")
         connection, applied = duck.cursor(self._instance), self.applied
@@ -294,17 +295,18 @@ class ShardStore:
         return True
 
     def _note(self, connection: duck.Connection) -> None:
-        """Note in the shard how far it has come, before its file is written. Raises errors.Error."""
-        # A file that nothing has changed is not written.
+        """Store the last applied sequence number in the shard before its file is written. Raises errors.Error."""
+        # Avoid dirtying a file that is otherwise unchanged.
         if shard.last_applied(connection, self.number) != self.applied:
             shard.note_applied(connection, self.number, self.applied)
         shard.forget_applied(connection, self.number, self.applied)
 
     @property
     def is_checkpoint_due(self) -> bool:
-        """Whether so much was logged that recovery would be slow, or indexes have to leave memory."""
+        """Return whether the WAL is long enough to slow recovery, or indexes must be evicted from memory."""
         log, due_bytes = self.log, self._due_bytes
-        if self.memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:  # Not if one has just failed.
+        # This does not apply just after a failed checkpoint.
+        if self.memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:
             due_bytes //= _INDEX_PART
         if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False
@@ -323,27 +325,27 @@ class ShardStore:
         self._due_sequence = sequence + CHECKPOINT_ENTRIES // part
 
     def close(self) -> None:
-        """Give up the connections. Raises errors.Error; then DuckDB must write no file any more."""
+        """Close the connections. Raises errors.Error, after which DuckDB must not write any more files."""
         self._staged.discard()
         self._pool.close()
         if self.pinned:
             raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:
-            with self.mutex:  # A commit that is on its way is noted, too.
+            with self.mutex:  # Include any commit that is in progress.
                 self._note(self._instance)
 
     def keep(self, rows: WriteSet, sequence: int) -> None:
-        """Take rows into the memtable whose entry has this sequence. Called in WAL order, inside the gate."""
+        """Add the rows of WAL record `sequence` to the memtable. Call this in WAL order, inside the gate."""
         self.committed = sequence
         self.memtable.add(rows, sequence)
         self.commits += 1
 
     def _execute(self, connection: duck.Connection, sql: str, parameters: Parameters = None) -> None:
-        """Run one of the few statements that come again and again, parsed once."""
+        """Execute a frequently repeated statement, parsing it only once."""
         duck.execute(connection, sql, parameters, self.parsed(connection, sql))
 
     def parsed(self, connection: duck.Connection, sql: str) -> duck.Statement | None:
-        """What DuckDB's parser makes of a text that is likely to come again."""
+        """Return DuckDB's parsed form of a statement that is likely to recur, using a cache."""
         if (known := self._statements.get(sql)) is not None:
             return known
         statement = duck.parse(connection, sql)

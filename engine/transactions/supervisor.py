@@ -25,37 +25,37 @@ log = logger("duckraft.recovery")
 RETRY_PAUSES_S = (0.05, 0.5, 1.5, 3.0)
 """The pauses between attempts to restart. When the last attempt fails, the database stays down."""
 RELEASE_WAIT_S = 30.0
-"""How long attempts are repeated while a canceled statement still holds a file of the old instance."""
+"""Restart attempts continue for this long while a canceled statement still holds a file of the old instance."""
 _POLL_S = 0.02
 
 _restarting: ContextVar[Supervisor | None] = ContextVar("duckraft_restarting", default=None)
 
 
 class Supervisor:
-    """The supervisor of one database. It is safe for threads."""
+    """A `Supervisor` tracks the health of one database's instance. It is thread-safe."""
 
     def __init__(self) -> None:
         self.generation = 0
-        """Increases whenever the instance goes down, which ends all transactions and connections."""
+        """This increases whenever the instance goes down, which ends all transactions and connections."""
         self.cause: Error | None = None
-        """Why the instance is down; None while it is up."""
+        """This error took the instance down. It is None while the instance is up."""
         self.last_cause: Error | None = None
         self.failure: Error | None = None
-        """Why it stays down."""
+        """This error is set if the instance stays down permanently."""
         self.restart: Callable[[], None] | None = None
-        """Makes one attempt, and raises if that fails."""
+        """This callback makes one restart attempt, and raises if it fails."""
         self.on_failure: Callable[[Error], None] = lambda _: None
-        """Is called with `failure`, from any thread."""
+        """This callback receives `failure`, on any thread."""
         self.restarted_at_s = -math.inf
         self._setback: Error | None = None
-        """What was reported during the present attempt."""
+        """This error was reported during the current attempt."""
         self._changed = threading.Condition()
         self._closing = threading.Event()
         self._thread: threading.Thread | None = None
 
     @property
     def is_down(self) -> bool:
-        """Whether the caller must keep away from the instance. The restart itself may use the new one."""
+        """Return whether the caller must not use the instance. The restart itself may use the new one."""
         return self.cause is not None and (_restarting.get() is not self or self._setback is not None)
 
     def check(self, generation: int | None = None) -> None:

@@ -1,7 +1,4 @@
-"""One transaction: what it is allowed, what it has changed, how it stands.
-
-Leaves to others: its statements (`executor`), its end (`transactions.py`).
-"""
+"""This module defines a transaction's state. `executor` runs its statements, and `transactions.py` ends it."""
 
 from __future__ import annotations
 
@@ -21,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class State(StrEnum):
-    """Where a transaction stands."""
+    """A `State` is a stage in a transaction's life cycle."""
 
     ACTIVE = "active"
     SAVED = "failed since a savepoint"
@@ -34,23 +31,28 @@ class State(StrEnum):
 
 @dataclass(slots=True, eq=False)
 class Transaction:
-    """Used by the thread of its session; others read it for SHOW TRANSACTIONS.
+    """A `Transaction` is used by its session's thread. Other threads read it for SHOW TRANSACTIONS.
 
-    id: sortable, unique in the whole system; the younger is greater. implicit: whether it is one statement that nobody
-    began. snapshot: for REPEATABLE READ, the number of the last commit that it sees, once it has looked. locked: what
-    it holds exclusively: (rows of a table on a shard, key or None for all). modes: how these tables are replicated; an
-    empty one is the cluster's. sequence: up to where the cluster's log has what it has committed; 0 for nothing.
-    write_sets: by shard, its writes that DuckDB does not have yet.
-    has_looked: whether it has read or written. keeps_definitions: whether
-    it has the catalog lock. statement: the one that runs, or ran last. committed: whether it ended so.
-    is_counted: False if another one has to run its statement. is_decided: whether another database has decided that it
-    commits, so that nothing holds it. phases: of its commit, each with when it began, in seconds since 1970.
-    prepared_shards: those that it has changed, once it is prepared by name. on_committed: called when others see what
-    it has done, before anybody gets its locks. left_out: at REPEATABLE READ, once its moment is settled, the groups of
-    nodes that could not be reached then. log_id: under which the logs have what its writers do; its id, unless it has
-    committed a part. defines: whether it has changed definitions. unseen: the tables, by key, that its snapshot does
-    not show as they were when it began. catalog_version: the one in force then. redefined: while it has a snapshot,
-    the keys of the objects that DDL has changed since; other threads add to it.
+    - `id` is globally unique, and greater for younger transactions.
+    - `implicit` marks a single statement without BEGIN.
+    - `write_sets` has, by shard, the writes that DuckDB does not have yet.
+    - `snapshot` is, at REPEATABLE READ, the number of the last visible commit, once the snapshot is taken.
+    - `locked` lists the exclusive locks as (a table's rows on a shard, key or None for all).
+    - `modes` are the replication modes of these tables, where "" is the cluster's default.
+    - `sequence` is the position in the cluster's log that covers its commit, or 0 if there is none.
+    - `has_looked` is true once it has read or written.
+    - `keeps_definitions` is true while it holds the catalog lock, and `defines` once it has run DDL.
+    - `statement` is the current or most recent statement.
+    - `is_counted` is false if another transaction has to run its statement.
+    - `is_decided` means that another database has decided its commit, so commit pauses do not delay it.
+    - `phases` lists the phases of its commit, with their Unix start times.
+    - `prepared_shards` are the shards that it has written, once it is prepared.
+    - `on_committed` is called when its writes are visible, before its locks are released.
+    - `left_out` has, at REPEATABLE READ, the groups that were unreachable when its snapshot was taken.
+    - `log_id` names its writes in the WAL. It equals `id` unless a part has already been committed.
+    - `unseen` has the tables that its snapshot does not show as they were at its start, and `catalog_version` is the
+      catalog version at that time.
+    - `redefined` has the objects changed by DDL since its snapshot, if it has one. Other threads add to it.
     """
 
     id: str
@@ -82,49 +84,49 @@ class Transaction:
     unseen: frozenset[tuple[str, str]] = frozenset()
     catalog_version: int = 0
     generation: int = 0
-    """That of the supervisor when it began. It cannot commit in another."""
+    """This is the supervisor's generation at the start. The transaction cannot commit in another."""
     redefined: set[tuple[str, str]] | None = None
     pinned_shards: frozenset[int] = frozenset()
-    """The shards that compaction must leave alone while it is open (`rowid_pins.py`)."""
+    """Compaction must leave these shards alone while the transaction is open (`rowid_pins.py`)."""
 
     def __post_init__(self) -> None:
         self.log_id = self.log_id or self.id
 
     @property
     def is_open(self) -> bool:
-        """Whether it has changes and locks that are still to be made good or undone by its session."""
+        """Return whether the session still has to commit or roll back the transaction's writes and locks."""
         return self.state in (State.ACTIVE, State.SAVED)
 
     @property
     def may_still_log(self) -> bool:
-        """Whether it may log a commit despite an abort, which came too late or is not noticed yet. For any thread."""
+        """Return whether a commit may be logged despite a late or unnoticed abort. Any thread may call this."""
         state = self.state
         is_unstopped = state is State.COMMITTING or (state is State.ACTIVE and self.failure is not None)
         return is_unstopped and bool(self.writers or self.write_sets or self.locked or self.defines)
 
     @property
     def has_written(self) -> bool:
-        """Whether it has changed anything so far, so that its reads differ from those of others."""
+        """Return whether the transaction has written anything, so that its reads differ from other sessions'."""
         return bool(self.write_sets) or any(writer.changed for writer in self.writers.values())
 
     @property
     def changed_shards(self) -> list[int]:
-        """The database's shards that it has changed so far. Any thread may ask."""
+        """Return the shards written so far. Any thread may call this."""
         changed = [number for number, writer in list(self.writers.items()) if writer.changed]
         return sorted({*changed, *list(self.write_sets), *self.prepared_shards})
 
     def write_set(self, number: int) -> WriteSet:
-        """That of a shard, which is about to get a write."""
+        """Return the write set for a shard that is about to be written, creating it if needed."""
         if number not in self.write_sets:
             self.write_sets[number] = WriteSet()
         return self.write_sets[number]
 
     def enter(self, phase: str) -> None:
-        """A phase of its commit begins."""
+        """Record the start of a commit phase."""
         self.phases.append((phase, time.time()))
 
     def check_may_write(self, verb: str) -> None:
-        """Raise OperationalError if it was begun READ ONLY."""
+        """Raise OperationalError if the transaction is READ ONLY."""
         if self.read_only:
             raise OperationalError(
                 f"cannot execute {verb} in a read-only transaction",

@@ -1,8 +1,9 @@
-"""The transactions of a database: what they share, how one begins and ends.
+"""This module is the transaction manager: it holds the shared state, and begins and ends transactions.
 
-Promises: a transaction ends everywhere or nowhere. Its locks are given up when it has ended, never before. After one
-whose outcome nobody knows, an embedded database takes no changes and no locks until it is opened again.
-Leaves to others: what it does between (`executor`), the commit itself (`commit.py`).
+A transaction ends on all shards or on none, and keeps its locks until it has ended. After a commit with an unknown
+outcome, an embedded database accepts no writes or locks until it is reopened.
+
+`executor` runs the statements, and `commit.py` performs the commit itself.
 """
 
 from __future__ import annotations
@@ -52,47 +53,47 @@ if TYPE_CHECKING:
     from .writer import ShardWriter
 
 CHECKPOINT_WAIT_S = 5.0
-"""How long the statement CHECKPOINT waits for transactions that are in its way."""
+"""CHECKPOINT waits this long for the transactions that block it."""
 DDL_WAIT_S = 1.0
-"""How long DDL that no user has asked for waits for the catalog lock."""
+"""Internal DDL, which no user has requested, waits this long for the catalog lock."""
 
 _CHECKPOINT_AGAIN_S = 0.01
 _QUIET_S = 0.25
-"""A query over groups that is still held up in another one tries again sooner than this."""
+"""A distributed query that is still blocked in another group retries sooner than this."""
 
 CATALOG = ("catalog",)
 """Every transaction with table locks shares this resource. A change that can affect any table locks it exclusively."""
 DEFINITIONS = ("definitions",)
-"""The resource of the one transaction that is running DDL, or has run some and has not ended."""
+"""A transaction locks this resource from its first DDL until it ends, so only one runs DDL at a time."""
 
 STANDBY = "standby"
-"""What stands for the session in which a standby makes the commits of its source."""
+"""A standby applies the commits of its source under this session name."""
 
 
 class Undo(Protocol):
-    """The way back from definitions that an open transaction has changed. All methods raise errors.Error."""
+    """An `Undo` can roll back the DDL of an open transaction. All methods raise errors.Error."""
 
     def committing(self, transaction: Transaction, writer: ShardWriter) -> AbstractContextManager[None]:
-        """While it commits; so that they stay if it does. writer: its own, of the reference shard."""
+        """Wrap a commit so that its DDL persists if it succeeds. `writer` is its reference shard writer."""
 
     def go_back(self, transaction: Transaction, level: int) -> None:
-        """Undo what it has done since a level began."""
+        """Undo the transaction's DDL since the start of a savepoint level."""
 
     def settle(self) -> None:
-        """Keep or undo them, if their transaction has ended and that is still to be done."""
+        """Keep or undo the DDL of a transaction that has ended, if that is still pending."""
 
     def admit(self, keys: Set[tuple[str, str]], version: int) -> None:
         """Keep a statement that has just locked these objects away from uncommitted DDL.
 
-        version: that of the catalog by which it was admitted. It begins again if that no longer suffices.
+        The statement was admitted under catalog `version`, and restarts if that version no longer suffices.
         """
 
 
 class Transactions:
-    """Shared by all sessions. Safe for threads.
+    """This thread-safe transaction manager is shared by all sessions of a database.
 
-    applying: told which shards are about to change, for as long as they do. statement: what a transaction or session
-    runs now, by its id or name.
+    `applying` returns a context manager that is held while the given shards change. `statement` returns the running SQL
+    of a transaction or session, by ID or name.
     """
 
     def __init__(
@@ -110,59 +111,59 @@ class Transactions:
         self.snapshots = Snapshots()
         self.watches = Watches()
         self.layout: Callable[[], int] = lambda: 0
-        """Gives the number of the layout in force."""
+        """This returns the number of the current layout."""
         self.catalog_version: Callable[[], int] = lambda: 0
         self.catalog: Callable[[], Catalog | None] = lambda: None
         self.scratch: Callable[[], Path | None] = lambda: None
-        """These give the catalog in force and the directory for key maps. They are set before any shard is added."""
+        """These return the current catalog and the directory for key maps. They are set before any shard is added."""
         self.schema_changes = 0
-        """How often `note_ddl` was called."""
+        """This counts the calls of `note_ddl`."""
         self.stores: dict[int, ShardStore] = {}
         self.active: dict[str, Transaction] = {}
         self.pins = RowidPins(self.active)
         self.on_changed: Callable[[int], None] = lambda _: None
-        """Is called with the number of a shard after a commit in DuckDB or a checkpoint."""
+        """This callback receives a shard's number after a commit in DuckDB or a checkpoint."""
         self.staged = StagedWrites(time.monotonic, self.memory)
         self.prepared = PreparedTransactions(self.locks, self.active, self.staged, self.show)
         self.outcomes = {"committed": 0, "rolled back": 0}
-        """How many have ended so."""
+        """This counts the finished transactions by outcome."""
         self._counting = Lock()
         self.cluster_log: ClusterLog | None = None
-        """Where all shards of this node keep their commits, if it belongs to a cluster."""
+        """This is the WAL of a cluster node."""
         self.local_wal: LocalWal | None = None
-        """The same for an embedded database with a directory."""
+        """This is the WAL of an embedded database that has a directory."""
         self.indexes_written: Callable[[Transaction], Sequence[ExpressionIndex]] = lambda _: ()
-        """Gives the indexes that may refuse what a transaction has written."""
+        """This returns the indexes that may reject what a transaction has written."""
         self.definitions: Undo | None = None
-        """What ends changes of definitions that transactions have made, once there were any."""
+        """This commits or rolls back transactional DDL. It is None until there has been any."""
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
-        """Gives the keys of the tables that show what is not committed."""
+        """This returns the keys of the tables that expose uncommitted changes."""
         self.is_defining: Callable[[], bool] = lambda: False
-        """Whether the calling thread is running DDL."""
+        """This returns whether the calling thread is running DDL."""
         self.is_standby: Callable[[], bool] = lambda: False
         self.has_subscribers: Callable[[], bool] = lambda: False
-        """Whether rows of any table are captured for change streams."""
+        """This returns whether any table is captured for change streams."""
         self._pipeline = CommitPipeline(self.gate, applying, self.supervisor, self.memory)
         self._ids = TransactionIds()
         self._snapshot_s = 0.0
 
     @property
     def wal(self) -> Wal | None:
-        """The WAL; None for a database in memory."""
+        """Return the WAL, or None for an in-memory database."""
         return self.cluster_log or self.local_wal
 
     @property
     def failure(self) -> Error | None:
-        """Why the database, or a shard of it, accepts no writes until it is opened again."""
+        """Return why the database or one of its shards rejects writes until it is reopened, or None."""
         failures = (self.supervisor.failure, *(store.failure for store in list(self.stores.values())))
         return next(filter(None, failures), None)
 
     def add_shard(self, number: int, instance: duck.Connection) -> ShardStore:
-        """A shard that was attached takes part from now on, or again after a restart."""
+        """Register a newly attached shard, or rebind it after a restart, and return its store."""
         if (store := self.stores.get(number)) is not None:
             store.use(instance)
             return store
-        from .store import ShardStore  # Late: a database without shards opens faster.
+        from .store import ShardStore  # Imported lazily: a database without shards opens faster.
 
         log = None if self.wal is None else self.wal.shard_log(number)
         store = ShardStore(
@@ -181,10 +182,10 @@ class Transactions:
         return store
 
     def show(self, numbers: Collection[int] | None = None, filters: Filters = None) -> None:
-        """Have DuckDB show all that is committed on these shards, or for None on all. Raises errors.Error.
+        """Flush the memtables of these shards (None for all), so DuckDB has every commit. Raises errors.Error.
 
-        Whoever reads shards does this first; a snapshot, and a session's connection to a shard, do it themselves.
-        With filters, it flushes only if they need it, and raises MemtablePinnedError instead of waiting for a pin.
+        Call this before reading shards. Snapshots and a session's shard connections call it themselves. With `filters`,
+        it flushes only if they need it, and raises MemtablePinnedError instead of waiting for a pin.
         """
         self.supervisor.check()
         for number in list(self.stores) if numbers is None else numbers:
@@ -200,7 +201,7 @@ class Transactions:
                 store.memtable.flush(waits=False)
 
     def is_held_up(self, numbers: Collection[int] | None = None) -> bool:
-        """Whether `show` would wait for a checkpoint. Every snapshot asks."""
+        """Return whether `show` would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
         return any(
             self.stores[one].memtable.is_held_up()
@@ -211,10 +212,10 @@ class Transactions:
     def frozen(
         self, numbers: Collection[int], filters: Filters = None, *, waits: bool = True
     ) -> Iterator[tuple[int, dict[int, WriteSet]]]:
-        """As `gate.snapshot`, for a block that only begins DuckDB transactions: point writes commit meanwhile.
+        """Act like `gate.snapshot` for a block that only begins DuckDB transactions, but let point writes commit.
 
-        They stay in the memtables, so nobody waits for the flush but commits in DuckDB, which flush first. Unless it
-        waits for pinned memtables, this also yields their writes by shard, which DuckDB's snapshot lacks.
+        These stay in the memtables, so only commits in DuckDB, which flush first, wait for the flush. If `waits` is
+        false, also yield the writes of pinned memtables by shard, which DuckDB's snapshot lacks.
         """
         shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
         memtables = {number: self.stores[number].memtable for number in shards}
@@ -241,19 +242,16 @@ class Transactions:
             yield last, unflushed
 
     def recover(self, instance: duck.Connection) -> list[ExpressionIndex]:
-        """Finish what a crash interrupted, before anybody reads or writes. Raises errors.Error.
-
-        Gives the indexes that shards have lost for it.
-        """
+        """Replay the WAL before any read or write. Return the indexes that had to be dropped. Raises errors.Error."""
         from .recovery import recover
 
         return [] if self.local_wal is None else recover(self.local_wal, self.stores, instance, self.memory)
 
     def checkpoint(self) -> None:
-        """Bring every shard's file up to its log.
+        """Checkpoint every shard.
 
-        Raises OperationalError, 55006, if open transactions are in the way of it for long: DuckDB writes none while one
-        has changed rows, or still sees rows that were changed since it began.
+        Raises OperationalError (55006) if open transactions block this for too long. DuckDB cannot checkpoint while a
+        transaction has uncommitted writes, or still sees rows that have changed since it began.
         """
         for store in list(self.stores.values()):
             if store.log is None:
@@ -271,9 +269,10 @@ class Transactions:
                 )
 
     def checkpoint_shard(self, store: ShardStore, *, is_urgent: bool) -> bool:
-        """As `ShardStore.checkpoint`, for one of a series: scans that it has held up would wait for the next one too.
+        """Checkpoint one of a series of shards, as `ShardStore.checkpoint` does, and let blocked scans proceed.
 
-        So it returns only when they have their snapshots, or as much time has passed again.
+        They would otherwise wait for the next checkpoint too. This returns once they have their snapshots, or after as
+        much time again as the checkpoint took.
         """
         began_s = time.monotonic()
         is_written = store.checkpoint(is_urgent=is_urgent)
@@ -294,7 +293,10 @@ class Transactions:
         statement: str = "",
         waits: bool = True,
     ) -> Transaction:
-        """A new transaction. waits: for a lull to end; not if open transactions may be waiting for this one."""
+        """Begin a transaction. Unless it is read-only, first wait while the database is quiesced.
+
+        Pass `waits=False` if open transactions may be waiting for this one.
+        """
         if waits and not read_only:
             self.lulls.wait()
         transaction = Transaction(
@@ -309,7 +311,7 @@ class Transactions:
         return transaction
 
     def would_delay_ddl(self) -> bool:
-        """Whether a long transaction has the catalog lock, for which DDL that excludes all others would wait."""
+        """Return whether a long transaction holds the catalog lock, which would delay exclusive DDL."""
         long_ago = time.time() - DDL_WAIT_S
         return any(one.keeps_definitions and one.started_at < long_ago for one in list(self.active.values()))
 
@@ -322,7 +324,7 @@ class Transactions:
                 redefined.update(keys)
 
     def check_takes_changes(self, transaction: Transaction) -> None:
-        """Raise OperationalError (25006) in a standby, unless the transaction is its source's."""
+        """Raise OperationalError (25006) on a standby, unless the transaction replays a commit of its source."""
         if self.is_standby() and transaction.session != STANDBY:
             raise takes_no_changes()
 
@@ -342,11 +344,11 @@ class Transactions:
         timeout_s: float | None = None,
         wait: IfTaken = "wait",
     ) -> bool:
-        """Lock a key of a table's shard, or for None all rows there, to the end of the transaction.
+        """Lock a key of a table's shard, or for None all rows there, until the transaction ends.
 
-        shard: the database's number. Returns False if others have it and it is to be skipped. Raises LockTimeoutError,
-        DeadlockError, SerializationError for a transaction on a snapshot that does not show what was changed there, or
-        OperationalError for a shard that takes no more changes.
+        `shard` is the database-wide shard number. Return False if the lock is taken and `wait` is "skip". Raises
+        LockTimeoutError, DeadlockError, SerializationError if the rows changed after the transaction's snapshot, or
+        OperationalError if the shard rejects writes.
         """
         if not shared:
             self.check_takes_changes(transaction)
@@ -366,7 +368,7 @@ class Transactions:
     def unlock(
         self, transaction: Transaction, table: Table, shard: int, key: Hashable | None, *, shared: bool
     ) -> None:
-        """Give one lock back before the transaction ends: nothing that it has read or changed needs it."""
+        """Release a lock early. Nothing that the transaction has read or written may depend on it."""
         whole = rows_of(table, shard)
         for resource, mode in _parts(whole, key, shared=shared):
             self.locks.release(transaction.id, resource, mode)
@@ -374,18 +376,18 @@ class Transactions:
             transaction.locked.remove((whole, key))
 
     def binds(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
-        """Whether a transaction has changes or locks, which only the node has on which it began."""
+        """Return whether a transaction has writes or locks that tie it to the node on which it began."""
         return bool(transaction.writers or transaction.write_sets or transaction.defines) or any(
             not is_table_lock(resource) and (counts_advisory or resource[0] != "advisory")
             for resource in self.locks.held(transaction.id)
         )
 
     def commit(self, transaction: Transaction) -> None:
-        """Make what it has done durable and visible, all of it or nothing. Raises errors.Error."""
+        """Make a transaction's writes durable and visible atomically. Raises errors.Error."""
         complete(self.commit_task(transaction))
 
     def commit_task(self, transaction: Transaction) -> Task[None]:
-        """Do `commit` as a task. If the transaction has written in DuckDB, the caller is in a thread."""
+        """Run `commit` as a task. If the transaction has written in DuckDB, the caller must be able to block."""
         writers = [writer for writer in transaction.writers.values() if writer.changed]
         try:
             for writer in transaction.writers.values():
@@ -436,12 +438,12 @@ class Transactions:
                 yield BLOCKING
                 writer.store.memtable.flush_if_due()
         if self.cluster_log is not None and transaction.sequence:
-            # Others see it by now, and have its locks: a slow replica keeps only its session waiting.
+            # The commit is already visible and its locks are released, so a slow replica delays only this session.
             transaction.enter("acknowledge")
             yield from self.cluster_log.acknowledge(transaction.sequence, transaction.modes)
 
     def split_off(self, transaction: Transaction) -> Transaction:
-        """What a transaction has written so far, as one of its own, to be ended at once. The other keeps the locks."""
+        """Move the writes so far into a new transaction, to be ended at once. The original keeps the locks."""
         part = Transaction(
             self._ids.next(),
             transaction.session,
@@ -469,7 +471,7 @@ class Transactions:
                     idle.try_checkpoint()
 
     def roll_back(self, transaction: Transaction) -> None:
-        """Undo what it has done on every shard. Raises errors.Error."""
+        """Roll a transaction back on every shard. Raises errors.Error."""
         failure: Error | None = None
         for writer in transaction.writers.values():
             try:
@@ -482,11 +484,11 @@ class Transactions:
             raise failure
 
     def _leave_in_doubt(self, transaction: Transaction, error: Error) -> None:
-        """Nobody knows whether it was committed: only what is in memory goes. The WAL stays as it is until the
-        database is opened again and learns what became of it.
+        """Discard the in-memory state of a transaction whose commit has an unknown outcome.
 
-        Others wait for its locks no longer, but can take none, because the WAL has failed.
-        In a cluster the replay applies it if it is committed after all, so here it is over.
+        An embedded database leaves the WAL as it is, and learns the outcome when it is reopened. The locks are
+        released, but no other transaction can take any, because the WAL has failed. In a cluster the transaction just
+        ends here, and replay applies it if it did commit.
         """
         self.watches.end()
         if self.cluster_log is not None:
@@ -522,23 +524,23 @@ class Transactions:
         self.locks.release_all(transaction.id)
 
     def count(self, outcome: str) -> None:
-        """One more transaction has ended so."""
+        """Count a finished transaction under its outcome."""
         with self._counting:
             self.outcomes[outcome] += 1
 
 
 def is_table_lock(resource: Resource) -> bool:
-    """Whether a lock only keeps DDL away."""
+    """Return whether a lock serves only to exclude DDL."""
     return resource == CATALOG or resource[0] == "relation"
 
 
 def note_append(transaction: Transaction, table: Table, shard: int) -> None:
-    """A transaction adds rows to a table without a lock. Whoever asks what it has changed learns of them."""
+    """Record that a transaction appends to a table without a lock, so that the rows still count as written."""
     transaction.locked.append((rows_of(table, shard), None))
 
 
 def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple[Resource, Mode]]:
-    """What is locked for a key, from the whole to the part; for None, all rows."""
+    """Return the locks needed for a key, or for None for all rows, from coarse to fine."""
     mode = Mode.SHARED if shared else Mode.EXCLUSIVE
     if key is None:
         return [(whole, mode)]
@@ -553,14 +555,14 @@ def _not_seen(table: Table) -> SerializationError:
 
 
 def rows_of(table: Table, shard: int) -> Resource:
-    """The resource that stands for a table's rows on a shard."""
+    """Return the lock resource for a table's rows on a shard."""
     return rows_on(table.key, shard)
 
 
 def tables_of(
     resources: Iterable[Hashable], shards: Collection[int] | None = None
 ) -> frozenset[tuple[str, str]]:
-    """The keys of the tables whose rows are among these resources. shards: on one of these only."""
+    """Return the keys of the tables whose rows are among these resources, optionally only on `shards`."""
     found = set()
     for resource in resources:
         match resource:

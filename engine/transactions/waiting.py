@@ -1,9 +1,10 @@
-"""Locks for threads: the lock table behind a mutex, with waiting, timeouts, and an end to deadlocks.
+"""This module is the lock manager. It adds a mutex, waits, timeouts and deadlock resolution to the lock table.
 
-Promises: a wait ends at once when the lock is granted, when the waiting statement is cancelled or its time is up, when
-its transaction is killed, or chosen to end a deadlock. Whatever a wait ends with other than the lock leaves no trace
-of it in the table, and lets those behind it go on.
-Leaves to others: the rules (`locks.py`), circles (`deadlock.py`), rolling back who lost (`release_all` follows then).
+A wait ends immediately when the lock is granted, when the statement is canceled or times out, or when its transaction
+is killed or chosen as a deadlock victim. A failed wait leaves nothing in the table, and unblocks the requests after it.
+
+`locks.py` has the granting rules, and `deadlock.py` finds cycles. The caller rolls a victim back, and then calls
+`release_all`.
 """
 
 from __future__ import annotations
@@ -29,16 +30,16 @@ if TYPE_CHECKING:
     from .batch_keys import BatchKeys
 
 IfTaken = Literal["wait", "nowait", "skip"]
-"""What to do about a lock that others have: wait for it, raise, or do without."""
+"""A request for a lock that is taken can wait, raise an error, or skip the lock."""
 
 _AGAIN_S = 1.0
-"""How long a wait goes on before it looks for deadlocks once more."""
+"""A waiting request checks for deadlocks again at this interval."""
 
 GRACE_S = 10.0
-"""How long a request waits for a revocable lock before its holder is rolled back."""
+"""A request waits this long for a revocable lock before its holder is rolled back."""
 
 YIELD_S = 1.0
-"""How long a lock must have been held before a request that yields stops delaying the later ones."""
+"""Once a lock has been held this long, a yielding request for it stops delaying later requests."""
 
 _REMEMBERED = 64
 _BATCH_WAITS = 32
@@ -46,14 +47,14 @@ _BATCH_WAITS = 32
 
 @dataclass(slots=True)
 class _Revocable:
-    """The locks of a transaction that others need not wait for long. revoke: rolls it back."""
+    """A `_Revocable` lists a transaction's revocable locks. `revoke` rolls the transaction back."""
 
     revoke: Callable[[], None]
     acquisitions: Counter[Resource] = field(default_factory=Counter)
 
 
 class Locks:
-    """All locks of one process, for its threads. statement: what an owner is running now, for those who look."""
+    """This is the thread-safe lock manager of a process. `statement` returns an owner's running SQL, for reports."""
 
     def __init__(self, statement: Callable[[str], str] = lambda _owner: "") -> None:
         self._table = LockTable()
@@ -66,18 +67,17 @@ class Locks:
         self._statement = statement
 
     def enlist(self, transaction: str, session: str) -> None:
-        """Say that a session is in this transaction, before it locks anything; `release_all(transaction)` ends it.
+        """Register a session's transaction before it locks anything. `release_all(transaction)` unregisters it.
 
-        Locks of the two do not conflict, and deadlocks that lead through both are found.
+        The locks of the two do not conflict, and deadlocks that involve both are detected.
         """
         with self._mutex:
             self._table.enlist(transaction, session)
 
     def hand_over(self, transaction: str, session: str) -> None:
-        """A transaction that waits for nothing goes on without its session, with all its locks.
+        """Detach a transaction that is not waiting from its session, and hold its locks under the name `session`.
 
-        session: the name under which they are held from now on. Raises NotSupportedError if its session has one of
-        them, too: the two would be in each other's way.
+        Raises NotSupportedError if the old session holds one of these locks too, because the two would then conflict.
         """
         with self._mutex:
             before = self._table.session_of(transaction)
@@ -100,11 +100,10 @@ class Locks:
         wait: IfTaken = "wait",
         yields: bool = False,
     ) -> bool:
-        """Take a lock, in addition to what the owner holds already. False if it was taken and is to be skipped.
+        """Acquire a lock, in addition to any that the owner holds. Return False if it is taken and `wait` is "skip".
 
-        owner: a transaction or a session. timeout_s: how long to wait; None for as long as it takes. yields:
-        as in `Request`.
-        Raises LockTimeoutError (also for "nowait"), DeadlockError, QueryCanceledError, and what `kill` was given.
+        `owner` is a transaction or a session. A `timeout_s` of None waits forever. See `Request` for `yields`. Raises
+        LockTimeoutError (also for "nowait"), DeadlockError, QueryCanceledError, or the error passed to `kill`.
         """
         now = time.time()
         with self._mutex:
@@ -184,7 +183,8 @@ class Locks:
                 for rows, keys in wanted.items() if blocker is None else ():
                     self._batches.add(owner, rows, keys)
             if blocker is None and awaited is not None and isinstance(awaited[0], tuple):
-                return True  # It keeps this key: those in its queue have not seen the batch.
+                # Keep the lock on this key, because the requests in its queue have not seen the batch.
+                return True
             if awaited is not None:
                 self.release(owner, awaited, Mode.EXCLUSIVE)
             if blocker is None:
@@ -194,7 +194,7 @@ class Locks:
         return False
 
     def restore_batches(self, owner: str) -> None:
-        """Have the batches of a prepared transaction that was loaded lock all keys, since theirs are not stored."""
+        """Lock all keys for the batches of a reloaded prepared transaction, since their own keys are not stored."""
         with self._mutex:
             for rows in filter(None, map(rows_of_batch, self._table.held(owner))):
                 self._batches.add(owner, rows, None)
@@ -205,7 +205,7 @@ class Locks:
             return self._batches.count(owner)
 
     def try_all(self, owner: str, wanted: Sequence[tuple[Resource, Mode]]) -> bool:
-        """Take all these locks, none of them on a key, if none needs a wait. Return whether. Raises as `acquire`."""
+        """Acquire all of these non-key locks without waiting, or none and return False. Raises like `acquire`."""
         now, table = time.time(), self._table
         with self._mutex:
             if self._killed and (error := self._killed.get(table.transaction_of(owner))) is not None:
@@ -218,26 +218,26 @@ class Locks:
         return True
 
     def release(self, owner: str, resource: Resource, mode: Mode | None = None) -> bool:
-        """Give one acquisition in this mode back; without a mode, all of the resource. False if it was not held."""
+        """Release one acquisition of `mode`, or all acquisitions for None. Return False if the lock was not held."""
         with self._mutex:
             held = self._table.holds(owner, resource, mode)
             self._wake(self._table.release(owner, resource, mode, time.time()))
         return held
 
     def make_revocable(self, transaction: str, resource: Resource, revoke: Callable[[], None]) -> None:
-        """Mark a lock that a transaction has just acquired: whoever waits `GRACE_S` for it calls `revoke`."""
+        """Mark a newly acquired lock as revocable: a request that waits `GRACE_S` for it calls `revoke`."""
         with self._mutex:
             self._revocable.setdefault(transaction, _Revocable(revoke)).acquisitions[resource] += 1
 
     def release_revocable(self, transaction: str) -> None:
-        """Release those of the marked locks that are shared."""
+        """Release a transaction's shared revocable locks."""
         with self._mutex:
             marked = self._revocable.pop(transaction, None)
             for resource in () if marked is None else marked.acquisitions.elements():
                 self._wake(self._table.release(transaction, resource, Mode.SHARED, time.time()))
 
     def release_all(self, owner: str) -> None:
-        """Give everything back that the owner holds. If it is a transaction, it is over."""
+        """Release all locks of an owner, and unregister it if it is a transaction."""
         with self._mutex:
             granted = self._table.release_all(owner, time.time())
             if granted:
@@ -250,24 +250,24 @@ class Locks:
                 self._revocable.pop(owner, None)
 
     def holds(self, owner: str, resource: Resource, mode: Mode) -> bool:
-        """Whether an owner has acquired a resource in this mode."""
+        """Return whether an owner has acquired a resource in this mode."""
         with self._mutex:
             return self._table.holds(owner, resource, mode)
 
     def missing(self, owner: str, wanted: Iterable[tuple[Resource, Mode]]) -> list[tuple[Resource, Mode]]:
-        """Return those of the locks that an owner has not acquired."""
+        """Return the wanted locks that an owner has not acquired."""
         with self._mutex:
             return [lock for lock in wanted if not self._table.holds(owner, *lock)]
 
     def held(self, owner: str) -> dict[Resource, Mode]:
-        """What an owner holds."""
+        """Return the resources that an owner holds, with their modes."""
         with self._mutex:
             return self._table.held(owner)
 
     def kill(self, owner: str, error: Error | None = None) -> bool:
-        """Let what the session of an owner waits for raise this error. A transaction gets no lock any more, either.
+        """Fail the lock waits of an owner's session with `error`. A transaction is also denied all further locks.
 
-        False if it is not an enlisted transaction and waits for nothing.
+        Return False if the owner is neither an enlisted transaction nor waiting.
         """
         error = error or QueryCanceledError("canceling statement because its transaction was killed")
         with self._mutex:
@@ -281,7 +281,7 @@ class Locks:
 
     @property
     def has_waiters(self) -> bool:
-        """Whether any request is waiting."""
+        """Return whether any request is waiting."""
         return self._table.has_waiters
 
     def is_waited_for(self, session: str) -> bool:
@@ -290,12 +290,12 @@ class Locks:
             return self._table.is_waited_for(session)
 
     def snapshot(self) -> list[LockInfo]:
-        """Every lock that is held or waited for."""
+        """List every lock that is held or requested."""
         with self._mutex:
             return self._table.snapshot()
 
     def deadlocks(self) -> list[Deadlock]:
-        """The last deadlocks, the oldest first."""
+        """Return the most recent deadlocks, oldest first."""
         with self._mutex:
             return list(self._deadlocks)
 
@@ -338,7 +338,7 @@ class Locks:
                 circle = deadlock.find_circle(self._table, request) if waits else None
             if circle is None:
                 return
-            # Not under the mutex: who knows the statements may need it, or be slow.
+            # This runs outside the mutex, because the statement callback may need it, or be slow.
             found = deadlock.record(circle, self._statement, time.time())
             with self._mutex:
                 if not deadlock.still_exists(self._table, circle):
@@ -374,12 +374,12 @@ class Locks:
                 one.revoke()  # Not under the mutex, which the rollback needs.
 
     def _refuse(self, request: Request, error: Error) -> None:
-        """Let a waiting request raise. The mutex is held."""
+        """Make a waiting request raise `error`. The caller holds the mutex."""
         request.error = error
         self._wake([request, *self._table.withdraw(request, time.time())])
 
     def _wake(self, requests: Iterable[Request]) -> None:
-        """Let those who wait for these requests look at them. The mutex is held."""
+        """Wake the waiters of these requests. The caller holds the mutex."""
         for request in requests:
             if (event := self._wakers.get(request)) is not None:
                 event.set()
@@ -399,7 +399,7 @@ class Locks:
 
 
 def resource_text(resource: Resource) -> str:
-    """A resource in words, for messages."""
+    """Describe a resource for messages."""
     match resource:
         case ("rows", schema, table, number):
             return f"rows of {schema}.{table} on shard {number}"
@@ -426,13 +426,13 @@ def resource_text(resource: Resource) -> str:
 
 
 def key_text(key: object) -> str:
-    """The values of a key that is locked, as in SQL. Those of texts are bytes there."""
+    """Format the values of a locked key for messages. Lock keys store strings as bytes."""
     values = key if isinstance(key, tuple) else (key,)
     return ", ".join(repr(one.decode(errors="replace") if isinstance(one, bytes) else one) for one in values)
 
 
 def mode_text(mode: Mode) -> str:
-    """A mode in words, such as INTENTION EXCLUSIVE."""
+    """Return a mode's display name, such as INTENTION EXCLUSIVE."""
     return mode.name.replace("_", " ")
 
 

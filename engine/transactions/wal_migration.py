@@ -1,11 +1,12 @@
-"""Creating a directory's WAL, from the per-shard logs of earlier versions if it has any.
+"""This module creates a directory's WAL, migrating the per-shard logs of earlier versions if there are any.
 
 The commits that the shard files lack are copied, and ordinary recovery then replays them. The steps are:
+
 1. Write `logs/wal.new`. Until step 2 the directory still belongs to the earlier version, and a retry starts over.
 2. Write the guard, a segment of a format that earlier versions reject. From here on a retry continues.
 3. Delete the per-shard logs, then rename `wal.new` to `wal`.
 
-Promises: a crash at any point loses nothing. No shard file is written. Archive positions are preserved.
+A crash at any point loses nothing. No shard file is written, and archive positions are preserved.
 """
 
 from __future__ import annotations
@@ -32,14 +33,17 @@ _COUNT = struct.Struct("<H")
 
 
 def has_wal(directory: DataDirectory) -> bool:
-    """Whether `create_wal` has passed its point of no return."""
+    """Return whether `create_wal` has passed its point of no return."""
     return _guard(directory).exists() or directory.wal_path.exists()
 
 
 def create_wal(
     directory: DataDirectory, database_id: str, applied: Mapping[int, int], *, has_archive: bool = False
 ) -> None:
-    """Steps 1 and 2. applied: the position of each shard file that has a log of its own. Raises errors.Error."""
+    """Write the new WAL and the guard (steps 1 and 2). Raises errors.Error.
+
+    `applied` has the position of each shard file that has a log of its own.
+    """
     new, guard = _unfinished(directory), _guard(directory)
     try:
         with ExitStack() as stack:
@@ -67,7 +71,7 @@ def create_wal(
 
 
 def install_wal(directory: DataDirectory) -> None:
-    """Step 3, unless it is done. Raises errors.Error."""
+    """Replace the per-shard logs with the new WAL (step 3), unless that is done. Raises errors.Error."""
     new, guard = _unfinished(directory), _guard(directory)
     folders = [directory.log_path(number) for number in sorted(directory.shards_with_logs())]
     try:
@@ -128,7 +132,7 @@ def _copy_commits(logs: Mapping[int, SegmentedLog], number: int, applied: int, w
 def _commits(
     logs: Mapping[int, SegmentedLog], number: int, applied: int
 ) -> Iterator[tuple[list[int], Entry]]:
-    """A shard's commits after a position: the sequences of their OPERATIONS, and their COMMIT or PREPARE."""
+    """Yield a shard's commits after `applied` as (sequences of OPERATIONS, COMMIT or PREPARE record)."""
     earlier: dict[str, list[int]] = {}
     prepared: dict[str, Entry] = {}
     for entry in logs[number]:
@@ -160,7 +164,10 @@ def _dated(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
 
 
 def _operations(entry: Entry) -> bytes:
-    """In a COMMIT they follow the list of participants; a PREPARE has the deciding shard before that."""
+    """Return the operations in a record of a per-shard log.
+
+    In a COMMIT they follow the list of participants. A PREPARE has the deciding shard before that list.
+    """
     if entry.kind is EntryKind.OPERATIONS:
         return entry.body
     if entry.kind is EntryKind.COMMIT_PREPARED:

@@ -22,7 +22,7 @@ _IDLE_S = 0.5
 
 
 class WalWriter:
-    """It serves one log, and is thread-safe."""
+    """A `WalWriter` serves one log, and is thread-safe."""
 
     def __init__(self, log: SegmentedLog) -> None:
         self._log = log
@@ -31,7 +31,7 @@ class WalWriter:
         self._is_running = False
 
     def request(self, append: Callable[[], int], wake: Wake) -> None:
-        """As `Wal.log_and_wake`."""
+        """Queue a commit, starting the thread if needed. See `Wal.log_and_wake`."""
         with self._lock:
             if not self._is_running:
                 try:

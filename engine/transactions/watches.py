@@ -1,8 +1,8 @@
-"""Which shard keys of some tables were written, for who copies their rows elsewhere.
+"""This module records which shard keys of some tables are written while resharding copies their rows.
 
-Promises: a key is told only after the change shows, and every change that ends while a watch is whole is told once:
-nothing is written that was not locked. Keys that were locked and left as they were are told, too. Safe for threads.
-Leaves to others: what is done about them (`cluster/resharding/protocol/rules.py`).
+A key is reported only after its write is visible. Because every write takes a lock, each write that ends while a watch
+is intact is reported once. Keys that were locked but not changed are reported too. The classes are thread-safe.
+`cluster/resharding/protocol/rules.py` acts on the keys.
 """
 
 from __future__ import annotations
@@ -15,13 +15,14 @@ from typing import cast
 from .snapshots import Locked
 
 MOST_KEYS = 200_000
-"""More are told as any: comparing all rows is faster then."""
+"""Beyond this many keys, all keys are reported as written, because comparing all rows is then faster."""
 
 
 class Watch:
-    """tables: by the schema and name of each, folded, under which number its keys are told.
+    """A `Watch` collects the written shard keys of some tables.
 
-    is_whole: False once changes may have passed it by.
+    `tables` maps each lowercase (schema, name) to the number under which its keys are reported. `is_whole` becomes
+    false once the watch may have missed writes.
     """
 
     def __init__(self, tables: Mapping[tuple[str, str], int]) -> None:
@@ -32,7 +33,7 @@ class Watch:
         self.is_whole = True
 
     def note(self, locked: Iterable[Locked]) -> None:
-        """A transaction that has ended held these exclusively."""
+        """Record the exclusive locks of a transaction that has ended."""
         for whole, key in locked:
             number = self._numbers.get(cast("tuple[str, str, str]", whole)[:3])
             if number is None:
@@ -45,21 +46,21 @@ class Watch:
                     keys.add(key)
 
     def take(self) -> Mapping[int, set[Hashable] | None]:
-        """What was noted since the last call; None for any key."""
+        """Return the keys recorded since the last call, by table number. None means that any key may be written."""
         with self._lock:
             written, self._written = self._written, {}
         return written
 
 
 class Watches:
-    """Those of a database."""
+    """This class is the registry of a database's active watches."""
 
     def __init__(self) -> None:
         self.all: tuple[Watch, ...] = ()
         self._lock = threading.Lock()
 
     def covers(self, table: tuple[str, str]) -> bool:
-        """Whether the writes of a table are being copied."""
+        """Return whether a table's writes are being watched."""
         return any(table in watch.tables for watch in self.all)
 
     def unchanged(self) -> AbstractContextManager[object]:
@@ -67,14 +68,14 @@ class Watches:
         return self._lock
 
     def begin(self, tables: Mapping[tuple[str, str], int]) -> Watch:
-        """One more."""
+        """Start and return a watch on these tables."""
         watch = Watch(tables)
         with self._lock:
             self.all = (*self.all, watch)
         return watch
 
     def end(self, watch: Watch | None = None) -> None:
-        """End one or, since rows may change by another way than transactions of this process, all."""
+        """End a watch, or for None all watches, as when rows may change outside this process's transactions."""
         with self._lock:
             for ended in self.all if watch is None else (watch,):
                 ended.is_whole = False

@@ -1,4 +1,4 @@
-"""Writes to the rows of one shard that DuckDB has not seen: those of a transaction, or the committed ones."""
+"""A write set holds a shard's writes that DuckDB has not seen: a transaction's own, or committed ones."""
 
 from __future__ import annotations
 
@@ -22,26 +22,26 @@ if TYPE_CHECKING:
     from .batch_keys import BatchKeys
 
 TableKey = tuple[str, str]
-"""As `Table.key`."""
+"""This is the type of `Table.key`."""
 
 UNKNOWN: Row = ("unknown",)
-"""The answer of a lookup that cannot tell. Compare it by identity. None is the answer for a key without a row."""
+"""A lookup returns this if it has no information, and None if the key has no row. Compare it by identity."""
 
 INEXACT: Row = ("inexact",)
-"""The answer for a row that only DuckDB can give. Compare it by identity."""
+"""A lookup returns this for a row that only DuckDB can provide. Compare it by identity."""
 ENTRY_BYTES = 200
-"""What a row takes besides its values: its tuple, its key, and the entry of a dictionary."""
+"""This is a row's memory overhead: its tuple, its key, and a dictionary entry."""
 _BATCH_BYTES = 4096
-"""What a batch takes besides its buffers."""
+"""This is a batch's memory overhead besides its buffers."""
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class RowLayout:
-    """The rows of a table as tuples, in one version of the catalog.
+    """A `RowLayout` describes a table's rows as tuples, for one version of the catalog.
 
-    name: quoted, with its schema. fields: the columns whose values Python can hold, beginning with those of `key`.
-    is_inexact: SQL for whether a row has a value that it cannot hold after all, or that is too long.
-    global_keys: the positions in `fields` of the columns of each.
+    `name` is quoted and includes the schema. `fields` are the columns whose values Python can represent, starting with
+    those of `key`. `is_inexact` is SQL that tests for a value that is unrepresentable after all, or too long.
+    `global_keys` has the positions in `fields` of each global key's columns.
     """
 
     table: TableKey
@@ -52,15 +52,16 @@ class RowLayout:
     global_keys: tuple[tuple[int, ...], ...] = ()
 
     def on(self, number: int) -> str:
-        """The full name of the table on a shard."""
+        """Return the table's fully qualified name on a shard."""
         return f"{shard.alias(number)}.{self.name}"
 
 
 @dataclass(slots=True)
 class TableWrites:
-    """writes: for DuckDB and the WAL. rows: the result by key, for lookups; None for a deleted row.
+    """A `TableWrites` holds the point writes to one table.
 
-    values: the texts of those that inserted rows give to global keys. images: the rows before and after each write.
+    `writes` go to DuckDB and the WAL. `rows` has the resulting rows by key for lookups, with None for a deleted row.
+    `values` has the global key values of inserted rows, as text. `images` has the rows before and after each write.
     """
 
     layout: RowLayout
@@ -80,9 +81,10 @@ class TableWrites:
 
 @dataclass(frozen=True, slots=True)
 class Batches:
-    """New rows of a table as Arrow. shard_key: its quoted columns. inserts: each batch after its statement.
+    """A `Batches` holds new rows of a table as Arrow.
 
-    No other write of the same write set or memtable is about these rows, so their order does not matter.
+    `shard_key` has the quoted shard key columns, and `inserts` has (statement, batch) pairs. No other write of the same
+    write set or memtable touches these rows, so their order does not matter.
     """
 
     shard_key: tuple[str, ...]
@@ -90,13 +92,13 @@ class Batches:
     inserts: tuple[tuple[str, pa.RecordBatch], ...]
 
     def may_have(self, layout: RowLayout, key: Key) -> bool:
-        """Return whether one of the rows may have a primary key."""
+        """Return whether one of the rows may have this primary key."""
         values = {name: value for (name, _), value in zip(layout.key, key, strict=True)}
         parts = zip(self.keys.types, self.shard_key, strict=True)
         return self.keys.has([kind.canonical(kind.coerce(values[name])) for kind, name in parts])
 
     def then(self, later: Batches) -> Batches:
-        """Return these rows followed by others."""
+        """Return these batches followed by `later`."""
         return Batches(self.shard_key, self.keys.union(later.keys), self.inserts + later.inserts)
 
     def operations(self) -> Iterator[Operation]:
@@ -107,9 +109,10 @@ class Batches:
 
 
 class WriteSet:
-    """Not safe for threads. size_bytes: about how much was written, overwritten rows included.
+    """A `WriteSet` buffers writes to one shard. It is not thread-safe.
 
-    captured: the CAPTURED directives for these writes, which only the WAL gets.
+    `size_bytes` estimates the amount written, including overwritten rows. `captured` has the CAPTURED directives for
+    these writes, which go only to the WAL.
     """
 
     __slots__ = ("batches", "captured", "size_bytes", "tables")
@@ -122,12 +125,12 @@ class WriteSet:
 
     @property
     def is_empty(self) -> bool:
-        """Whether it has no writes."""
+        """Return whether there are no writes."""
         return not (self.tables or self.batches)
 
     @property
     def table_keys(self) -> set[TableKey]:
-        """The tables that it writes."""
+        """Return the keys of the written tables."""
         return {*self.batches, *(table.layout.table for table in self.tables.values())}
 
     def affects(self, filters: Filters) -> bool:
@@ -148,7 +151,7 @@ class WriteSet:
         return copy
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """The row as these writes leave it; UNKNOWN if they do not touch it, INEXACT if a batch may have it."""
+        """Return a row after these writes: None if deleted, UNKNOWN if untouched, INEXACT if a batch may have it."""
         if layout.table in self.batches and self.batches[layout.table].may_have(layout, key):
             return INEXACT
         table = self.tables.get(layout.name)
@@ -157,7 +160,10 @@ class WriteSet:
     def put(
         self, layout: RowLayout, key: Key, old: Row | None, row: Row | None, changed: Iterable[int] | None
     ) -> None:
-        """Write a row in place of `old`, or for None delete it. changed: the positions that an update sets."""
+        """Replace `old` with `row`, or delete it for None.
+
+        `changed` has an update's column positions, or is None to insert.
+        """
         table = self._table(layout)
         table.images += filter(None, (old, row))
         if row is None:
@@ -205,7 +211,7 @@ class WriteSet:
         self.size_bytes += later.size_bytes
 
     def operations(self) -> Iterator[Operation]:
-        """What the WAL gets."""
+        """Yield the operations to log in the WAL."""
         for batches in self.batches.values():
             yield from batches.operations()
         for name, table in self.tables.items():
@@ -233,5 +239,5 @@ class WriteSet:
 
 
 def size_of(values: Iterable[Any]) -> int:
-    """The bytes that some values take."""
+    """Return the memory size of some values in bytes."""
     return sum(map(getsizeof, values))

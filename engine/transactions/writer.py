@@ -1,9 +1,10 @@
-"""What a transaction changes on one shard: a DuckDB transaction there, and the operations that make it again.
+"""A writer holds a transaction's writes to one shard: a DuckDB transaction, and the operations that redo it.
 
-Promises: the operations, run in order on the rows that the transaction found, give what its DuckDB transaction has; so
-that one can be rebuilt on newer rows, and the log says what was done. What is large goes to the log at once and is not
-kept in memory.
-Leaves to others: when to commit and how (`store.py`, `commit.py`), the locks that keep the rows found as they are.
+Running the operations in order on the rows that the transaction found reproduces its DuckDB transaction. They serve
+both as its WAL content and to rebuild it on a newer snapshot. Large operations go to the WAL at once, and are not kept
+in memory.
+
+`store.py` and `commit.py` perform the commit. The caller holds the locks that keep those rows unchanged.
 """
 
 from __future__ import annotations
@@ -30,14 +31,14 @@ if TYPE_CHECKING:
     from .store import ShardStore
 
 LARGE_BYTES = 1 << 18
-"""Rows of this size are written to the log when they come, not with the commit."""
+"""Rows of this size are logged as they arrive, instead of with the commit."""
 
 
 class ShardWriter:
-    """Used by the thread of its session, and while it commits by whoever commits for it.
+    """A `ShardWriter` is used by its session's thread, and during the commit by the thread that performs it.
 
-    store: the shard. connection: the session's own to this shard. rebuilds: whether it may have to be made again, so
-    that operations are kept even where no log wants them.
+    `connection` is the session's own connection to the shard. `rebuilds` means that the transaction may have to be
+    redone, so operations are recorded even without a WAL.
     """
 
     def __init__(
@@ -48,54 +49,54 @@ class ShardWriter:
         self.connection = connection
         self.transaction = transaction
         self.base: tuple[int, int, int] | None = None
-        """The commits of the shard and of the reference tables, and the DDL, that its snapshot shows, as counts."""
+        """These count the shard commits, reference table commits and schema changes that the snapshot includes."""
         self.is_open = False
         self.rows: WriteSet | None = None
-        """What the memtable gets with the commit. Then there is no DuckDB transaction, and nothing else is changed."""
+        """The commit adds these writes to the memtable. If set, there is no DuckDB transaction or other write."""
         self.staged: duck.Connection | None = None
-        """In COMMIT PREPARED: the prepared transaction's own connection, which commits or rolls back with this one."""
+        """In COMMIT PREPARED, this is the prepared transaction's connection, which ends together with the writer."""
         self.tables: Set[TableKey] | None = None
-        """At its commit: all that it may have written, if that is known. The others stay in the row cache."""
+        """At commit, these are all tables that may have been written, if known. The rest stay in the row cache."""
         self.on_applied: Callable[[], None] | None = None
-        """Called once its commit is applied, before anything else can happen to the shard."""
+        """This is called once the commit is applied, before anything else can happen to the shard."""
         self.summary: dict[Hashable, str] = {}
-        """Of the operations that were logged ahead of the commit: the beginning of one for each verb and target."""
+        """For each verb and target logged ahead of the commit, this has the beginning of one statement."""
         self.sequence = 0
-        """Of its commit in the log."""
+        """This is the WAL sequence number of the commit."""
         self.committed: int | None = None
-        """The number of its commit, once it was made visible."""
+        """This is the commit gate's number for the commit, once it is visible."""
         self._rebuilds = rebuilds
         self._generation = store.supervisor.generation
         self._pending: list[Operation] = []
         self._logged: list[int] = []
         self._logged_count = 0
-        """How many operations these entries have."""
+        """This counts the operations in the records of `_logged`."""
         self.changed = False
-        """Whether there is anything to commit. `record` says so; whoever need not record says it himself."""
+        """This is true if there is anything to commit. A caller that skips `record` must set it."""
         self._keeps = False
         self._errors_before = error_monitor.serial
 
     @cached_property
     def keyed(self) -> KeyedWrites:
-        """What every statement that changes existing rows on the connection has to go through."""
+        """Return the `KeyedWrites` through which every statement that changes existing rows must run."""
         return KeyedWrites(self.store.key_maps, self.connection)
 
     @property
     def recording(self) -> bool:
-        """Whether operations are wanted at all."""
+        """Return whether operations need to be recorded."""
         return self._rebuilds or self.store.log is not None
 
     @property
     def is_large(self) -> bool:
-        """Whether its operations are worth WAL records of their own, or already have some."""
+        """Return whether the operations warrant WAL records of their own, or already have some."""
         return bool(self._logged) or self._has_many_rows() or len(self.inline()) >= LARGE_BYTES
 
     def _has_many_rows(self) -> bool:
         return sum(len(one.rows.data) for one in self._pending if one.rows is not None) >= LARGE_BYTES
 
     def begin(self) -> None:
-        """Begin the DuckDB transaction; its snapshot is taken when it first looks at the shard."""
-        self.is_open = True  # First: one that is interrupted may have begun.
+        """Begin the DuckDB transaction. Its snapshot is taken when it first accesses the shard."""
+        self.is_open = True  # Set this first, because an interrupted BEGIN may have taken effect.
         self.keyed.begin()
 
     def execute(self, sql: str, parameters: Parameters = None) -> duck.Connection:
@@ -105,7 +106,7 @@ class ShardWriter:
         return connection
 
     def record(self, operation: Operation) -> None:
-        """Note what was run on the connection. Raises errors.Error if the log cannot take it."""
+        """Record an operation that has run on the connection. Raises errors.Error if it cannot be logged."""
         self.changed = True
         self.keyed.note(operation)
         if not self.recording:
@@ -117,13 +118,13 @@ class ShardWriter:
             self.log_pending()
 
     def record_rows(self, writes: WriteSet) -> None:
-        """As `record`, for a write set."""
+        """Record the operations of a write set."""
         self.changed = True
         if self.recording:
             self._pending += writes.operations()
 
     def log_pending(self) -> None:
-        """Have the log take now what it would get with the commit. Raises errors.Error."""
+        """Append the pending operations to the WAL ahead of the commit. Raises errors.Error."""
         if self.store.log is not None:
             self.store.keep_log(self.transaction)  # First: a checkpoint may come in between.
             body = encode(self._pending)
@@ -135,17 +136,17 @@ class ShardWriter:
             self._pending = []
 
     def log_all(self) -> int:
-        """Put all remaining operations into the WAL; how many records it has then. Raises errors.Error."""
+        """Log all pending operations, and return the writer's total number of WAL records. Raises errors.Error."""
         if self._pending:
             self.log_pending()
         return len(self._logged)
 
     def inline(self) -> bytes:
-        """The operations that are not in the log yet, for the entry that ends the transaction or prepares it."""
+        """Encode the operations that are not logged yet, for the record that commits or prepares the transaction."""
         return encode(self._pending) if self._pending else b""
 
     def bodies(self) -> Iterator[bytes]:
-        """All its operations in their order, encoded, in pieces of any size."""
+        """Yield all operations in order, encoded in pieces of any size."""
         for sequence in self._logged:
             if self.store.log is not None:
                 yield self.store.log.read(sequence).body
@@ -153,17 +154,17 @@ class ShardWriter:
             yield self.inline()
 
     def rebuild(self, own: Settings) -> None:
-        """Make the transaction's changes again on its new snapshot. own: the connection's. Raises errors.Error."""
+        """Redo the writes on a new snapshot. `own` has the connection's settings. Raises errors.Error."""
         for operation in joined(self.operations()):
             self.keyed.apply(operation, own)
 
     def mark(self) -> int:
-        """A point to which `forget_since` can go back: from now on operations stay in memory until the commit."""
+        """Return a position for `forget_since`. From now on, operations stay in memory until the commit."""
         self._keeps = True
         return self._logged_count + len(self._pending)
 
     def forget_since(self, mark: int) -> None:
-        """Take back the operations since a mark; the caller begins anew and rebuilds."""
+        """Discard the operations after a mark. The caller must then restart the DuckDB transaction and `rebuild`."""
         del self._pending[max(mark - self._logged_count, 0) :]
         self.changed = bool(self._pending or self._logged)
 
@@ -185,7 +186,7 @@ class ShardWriter:
                     ) from None
 
     def apply(self, sequence: int) -> None:
-        """Make the commit visible that is the entry of this sequence, as `ShardStore.apply` does."""
+        """Make the commit with this WAL sequence number visible. See `ShardStore.apply`."""
         self.sequence = sequence
         if self.rows:
             self.store.keep(self.rows, sequence)
@@ -195,14 +196,14 @@ class ShardWriter:
             self.on_applied()
 
     def finish(self) -> None:
-        """Its transaction has committed."""
+        """Clean up after the transaction has committed."""
         self.is_open = False
         if self.staged is not None:
             self.staged.close()
             self.staged = None
 
     def roll_back(self) -> None:
-        """Leave the DuckDB transaction; one that DuckDB or a restart has ended counts as left. Raises errors.Error."""
+        """Roll back the DuckDB transaction, unless DuckDB or a restart has already ended it. Raises errors.Error."""
         if self.staged is not None:
             roll_back_and_close(self.staged, self.store.memory)
             self.staged = None
@@ -218,7 +219,7 @@ class ShardWriter:
                 raise
 
     def operations(self) -> Iterator[Operation]:
-        """All that it has recorded, in order. Raises errors.Error."""
+        """Yield all recorded operations in order. Raises errors.Error."""
         log = self.store.log
         for sequence in self._logged:
             if log is not None:

@@ -1,4 +1,4 @@
-"""A database on a server: it opens sessions there, one connection each."""
+"""This module represents a database on a server, and opens sessions on it with one connection each."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ from .wire import Wire
 
 
 class RemoteDatabase:
-    """Made by `connect_remote`. Also a context manager; any thread may open sessions."""
+    """A `RemoteDatabase` comes from `connect_remote`. It is a context manager, and any thread may open sessions."""
 
     def __init__(self, target: Target, first: Wire) -> None:
         self._target = target
         self._first: Wire | None = first
         self.is_encrypted = first.is_encrypted
-        """Whether its connections are."""
+        """This is true if the connections use TLS."""
         self._sessions: weakref.WeakSet[RemoteSession] = weakref.WeakSet()
         self._closed = False
         self._lock = threading.Lock()
@@ -32,11 +32,11 @@ class RemoteDatabase:
 
     @property
     def url(self) -> str:
-        """Where it is, without the password; the server that was connected to last stands first."""
+        """Return the URL without the password. The most recently used server is listed first."""
         return str(self._target)
 
     def session(self) -> RemoteSession:
-        """A new session. Raises OperationalError if no server can be reached."""
+        """Open a new session. Raises OperationalError if no server can be reached."""
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
@@ -51,16 +51,16 @@ class RemoteDatabase:
         return session
 
     def reach(self) -> Reach:
-        """How other processes get sessions like those of this one."""
+        """Return a picklable connector with which other processes can open equivalent sessions."""
         return Reach(self._target)
 
     def use_password(self, password: str) -> None:
-        """Log in with this one from now on: it was changed."""
+        """Use a changed password for future logins."""
         with self._lock:
             self._target = replace(self._target, password=password)
 
     def close(self) -> None:
-        """Close its sessions. The database itself goes on. Closing twice is fine."""
+        """Close all sessions, leaving the server running. This is idempotent."""
         with self._lock:
             self._closed = True
             wire, self._first = self._first, None
@@ -78,10 +78,10 @@ class RemoteDatabase:
 
 
 def connect_remote(url: str, ask_password: Callable[[str], str] | None = None) -> RemoteDatabase:
-    """The database of a URL such as `duckraft://ada@db.example.org:5433` (see `target.py`).
+    """Connect to the database at a URL such as `duckraft://ada@db.example.org:5433` (see `target.py`).
 
-    ask_password: asks a person, if a password is needed and none is to be had; it is given the name of the user.
-    Raises OperationalError if the server cannot be reached or refuses the log-in, ProgrammingError for a bad URL.
+    `ask_password` is called with the user name if a password is needed and none is configured. Raises OperationalError
+    if the server is unreachable or rejects the login, and ProgrammingError for a bad URL.
     """
     target = Target.parse(url)
     try:

@@ -1,6 +1,7 @@
-"""The rows of one statement, as they come from a server: as values, or as Arrow.
+"""This module reads a statement's rows from a server, as values or as Arrow.
 
-Values come unasked, but for the rest of a long result. Arrow is asked for where these will not do.
+The server sends values without being asked, except for the rest of a long result. The client requests Arrow where the
+values are not sufficient.
 """
 
 from __future__ import annotations
@@ -34,17 +35,17 @@ class LineRows:
         self._columns = columns
         self._decoder = row_decoder(columns)
         self._read_batches: Callable[[bytes | Frame], list[pa.RecordBatch]] | None = None
-        """Set once the rows come as Arrow. Each batch then counts as one row."""
+        """This is set once the rows arrive as Arrow. Each batch then counts as one row."""
         self._ready: list[Row] = []
         self._next = 0
         self._is_over = False
         self._is_held = False
-        """Whether the server waits to be asked for the rest."""
+        """This is true while the server waits for a fetch request before sending the rest."""
         self._is_begun = False
-        """Whether rows were asked for."""
+        """This is true once the caller has fetched rows."""
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end. Raises errors.Error."""
+        """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
         self._is_begun = True
         while self._next >= len(self._ready):
             if self._is_over:
@@ -58,15 +59,16 @@ class LineRows:
         return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left. Raises errors.Error."""
+        """Return all remaining rows. Raises errors.Error."""
         rows: list[Row] = []
         while more := self.fetchmany(MAX_ROWS_PER_LINE):
             rows += more
         return rows
 
     def arrow(self, schema: str) -> ArrowRows:
-        """The rows behind a header that has this schema."""
-        from duckraft.engine.gateway.results.arrow import ArrowRows  # Late: these need Arrow.
+        """Return the Arrow rows that follow a header with this schema."""
+        # Imported lazily: these modules load Arrow.
+        from duckraft.engine.gateway.results.arrow import ArrowRows
 
         from ..lines.batches import read_batches, read_schema
 
@@ -78,18 +80,18 @@ class LineRows:
         return ArrowRows(read_schema(schema), batches(), self.abandon, waits=True)
 
     def held_arrow(self) -> ArrowRows | None:
-        """All rows as Arrow; None if it is to be made of what `fetchmany` gives. Raises errors.Error.
+        """Return all rows as Arrow, or None if the caller should build that from `fetchmany`. Raises errors.Error.
 
-        For a header that has `again`, before the session's next request.
+        This requires a header with `again`, and must be called before the session's next request.
         """
-        from duckraft.engine.gateway.results.arrow import rows_of_values  # Late: it needs Arrow.
+        from duckraft.engine.gateway.results.arrow import rows_of_values  # Imported lazily: it loads Arrow.
 
         session = self._session
         if self._is_begun:
             return None
         while not (self._is_over or self._is_held):
             if len(self._ready) > AHEAD_ROWS:
-                return None  # The server sends all of them.
+                return None  # The server is sending all rows as values.
             self._load()
         has_all = self._is_over
         if has_all:
@@ -102,7 +104,7 @@ class LineRows:
         except Error:
             if not (has_all and session.closed):
                 raise
-            self._is_over = True  # The rows have outlived their server.
+            self._is_over = True  # The connection is gone, but all rows have already arrived.
             return None
         if "zone" in header:
             return rows_of_values(self._columns, self.fetchmany, ARROW_BATCH_ROWS, header["zone"])
@@ -112,13 +114,13 @@ class LineRows:
         return self.arrow(header["schema"])
 
     def abandon(self) -> None:
-        """Nobody wants the rest. It may be called when garbage is collected, so it waits for nothing."""
+        """Discard the remaining rows. This never blocks, because the garbage collector may call it."""
         self._ready, self._next = [], 0
         if not self._is_over:
             self._session._give_up_rows(waits=False)
 
     def drain(self) -> None:
-        """Read up to the end, which nobody wants."""
+        """Read and discard the rest of the result."""
         session = self._session
         session._give_up_rows(waits=True)
         try:
@@ -141,7 +143,7 @@ class LineRows:
         elif isinstance(line.get("end"), dict) and line["end"].get("held"):
             self._is_held = True
             session.transaction_state = str(line["end"]["transaction"])
-        elif "columns" not in line:  # Else that of a fetch whose caller was interrupted.
+        elif "columns" not in line:  # A header here belongs to a fetch whose caller was interrupted.
             self._is_over = True
             session._ended(line)
         elif "schema" in line and not skips_rows:
@@ -149,7 +151,7 @@ class LineRows:
             raise QueryCanceledError("canceling statement due to user request")
 
     def _fetch(self, wishes: dict[str, Any]) -> Any:
-        """Ask for the rows that are held: the header that comes before them."""
+        """Request the rows that the server is holding, and return their header."""
         self._check_is_current()
         self._is_held = False
         self._session._send(self._session._request_line({"fetch": True, **wishes}, self._id))
@@ -164,7 +166,7 @@ class LineRows:
             raise
 
     def _decode(self, reply: bytes | Frame) -> list[Row]:
-        """The rows of a line or a frame. Raises ValueError."""
+        """Decode the rows of a line or frame. Raises ValueError."""
         if self._read_batches is not None:
             return [(batch,) for batch in self._read_batches(reply)]
         if isinstance(reply, Frame):

@@ -1,4 +1,4 @@
-"""The client's part of greeting, encryption and log-in, of the line protocol."""
+"""This module implements the client side of the line protocol's greeting, TLS negotiation and login."""
 
 from __future__ import annotations
 
@@ -19,15 +19,16 @@ _PORT_HINT = (
     "Check that this is the line protocol port (--lines), and connect to it with duckraft://HOST:PORT."
 )
 _BLANK_LINES = b"\n" * 8
-"""They say nothing to a server of the line protocol, which speaks first. One of PostgreSQL's would wait for its client;
-they make it say at once that it is another.
+"""A line protocol server ignores these lines, and speaks first.
+
+A PostgreSQL server would wait for its client. These bytes make it respond at once, which reveals the wrong port.
 """
 
 
 def log_in(target: Target) -> Wire:
-    """A connection that is ready for statements. Raises OperationalError.
+    """Connect and log in, and return a connection that is ready for statements. Raises OperationalError.
 
-    28P01 with the hint that a password is needed if there is none: then ask for one, and come again.
+    A missing password raises 28P01, after which the caller may prompt for one and retry.
     """
     wire = Wire(target)
     try:
@@ -58,9 +59,9 @@ def log_in(target: Target) -> Wire:
 
 
 def log_in_anywhere(target: Target) -> tuple[Wire, Target]:
-    """A connection to the first of the target's servers that takes it, and the target with that one in front.
+    """Log in to the first available server. Return the connection, and the target with that server first.
 
-    Raises what the first one said if none does, and at once if the log-in itself was refused.
+    If all servers fail, raise the first error. An authentication error is raised at once.
     """
     failure: OperationalError | None = None
     for one in target.each():
@@ -74,7 +75,7 @@ def log_in_anywhere(target: Target) -> tuple[Wire, Target]:
 
 
 def _greeting(wire: Wire, target: Target) -> dict[str, Any]:
-    """What the server says first."""
+    """Read the server's greeting."""
     try:
         wire.send(_BLANK_LINES)
         return read(wire)
@@ -87,7 +88,7 @@ def _greeting(wire: Wire, target: Target) -> dict[str, Any]:
 
 
 def read(wire: Wire) -> dict[str, Any]:
-    """The next line, which is an object. Raises the error that it tells; OperationalError for what is none."""
+    """Read a reply object. Raise the error that it reports, or OperationalError if it is not an object."""
     line = wire.receive()
     try:
         reply = json.loads(line) if isinstance(line, bytes) else None
@@ -103,7 +104,7 @@ def read(wire: Wire) -> dict[str, Any]:
 
 
 def error_of(told: dict[str, Any]) -> Error:
-    """The error that a reply tells, of the class that the embedded database would raise."""
+    """Convert an error reply to the exception that an embedded database would raise."""
     kind = getattr(errors, str(told.get("class")), errors.DatabaseError)
     if not (isinstance(kind, type) and issubclass(kind, Error)):
         kind = errors.DatabaseError
@@ -147,7 +148,7 @@ def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
     from scramp import ScramClient, ScramException
 
     try:
-        # The server takes the name beside the message; in the message it may not be empty.
+        # The server takes the user name from the login request, but the SCRAM message needs a non-empty one.
         client = ScramClient([SCRAM], "user", password)
         _send(wire, {"login": {**login, "scram": client.get_client_first()}})
         client.set_server_first(str(read(wire).get("challenge")))

@@ -1,7 +1,7 @@
-"""How another process logs in where a connection has: a value that can be pickled.
+"""This module provides a picklable value with which another process can connect to the same database.
 
-Promises: it has a password only if the URL had one, or a person was asked; else each process finds its own. Whatever
-the URL asks for safety holds for every node.
+It contains a password only if the URL had one or the user was prompted. Otherwise each process looks up its own. The
+URL's security options apply to every node.
 """
 
 from __future__ import annotations
@@ -15,17 +15,17 @@ from .session import RemoteSession
 from .target import Target
 
 _NODE_S = 5.0
-"""A node's own address may be behind a firewall; the way by the URL is still to be tried then."""
+"""This timeout is short because a node's own address may be firewalled, and the URL is then tried next."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reach:
-    """As `duckraft.engine.dbapi.partitions` has it."""
+    """This class implements the connector interface of `duckraft.engine.dbapi.partitions`."""
 
     target: Target
 
     def session(self, address: str | None) -> RemoteSession:
-        """A new session at the node with this `HOST:PORT`; None for where the URL says. Raises OperationalError."""
+        """Open a session on the node at `HOST:PORT`, or for None at the URL's servers. Raises OperationalError."""
         target = self.target
         if address is not None and not target.socket:
             host, _, port = address.rpartition(":")

@@ -1,8 +1,9 @@
-"""A session on a server, used like one of the embedded database.
+"""This module implements a session on a server, with the interface of an embedded session.
 
-Promises: values, columns, tags and errors are those that the embedded database gives. The result of a statement stays
-readable while the next ones run: what is left of it is read ahead, into a file if it is much. Any thread may cancel.
-Leaves to others: log-in (`login.py`), the lines themselves (`wire.py`, `duckraft.proxy.lines`).
+Values, columns, tags and errors match those of the embedded database. A result stays readable while later statements
+run, because its remaining rows are read ahead, into a file if there are many. Any thread may cancel.
+
+`login.py` logs in, and `wire.py` and `duckraft.proxy.lines` implement the protocol.
 """
 
 from __future__ import annotations
@@ -47,9 +48,9 @@ if TYPE_CHECKING:
     from duckraft.engine.storage.rows import Piece
 
 _UNBLOCKED_BYTES = 1 << 14
-"""An idle socket takes so much without a wait."""
+"""An idle socket accepts this many bytes without blocking."""
 _NOTICES_MAX = 100
-"""So many are kept for a user who does not ask for them."""
+"""At most this many unread notices are kept."""
 
 
 def _has_rows(reply: bytes | Frame) -> bool:
@@ -61,27 +62,27 @@ def _undecoded(rows: bytes | Frame) -> bytes | Frame:
 
 
 class RemoteSession:
-    """Made by `RemoteDatabase.session()`; used by one thread at a time, but for `cancel`."""
+    """A `RemoteSession` comes from `RemoteDatabase.session()`. Only `cancel` is thread-safe."""
 
     def __init__(self, wire: Wire) -> None:
         self._wire = wire
         self._numbers = itertools.count(1)
         self._rows: LineRows | None = None
-        """Where the rows of the statement before wait, if not all were read."""
+        """This is the row source of the previous statement, if it has unread rows."""
         self._open: weakref.ref[Result] | None = None
         self._running: int | None = None
         self._cancelled: int | None = None
         self._given_up: int | None = None
         self._unread: int | None = None
-        """The statement whose answer nobody has waited for."""
+        """This is the ID of a request whose reply has not been read."""
         self._closed = False
         self._notices: deque[Notice] = deque(maxlen=_NOTICES_MAX)
         self.statement = ""
-        """The text of the statement that runs, or ran last."""
+        """This is the text of the current or most recent statement."""
         self.since = 0.0
-        """When it began, in seconds since 1970."""
+        """This is the Unix time at which that statement began."""
         self.transaction_state = "none"
-        """Of the transaction that BEGIN has begun: `none`, `open` or `failed`."""
+        """This is the state of the explicit transaction: `none`, `open` or `failed`."""
         forking.stays_here(self, RemoteSession._leave_result)
 
     def execute(
@@ -94,10 +95,11 @@ class RemoteSession:
     ) -> Result:
         """Run exactly one statement.
 
-        parameters: for `?` and `$1` a sequence, for `$name` a mapping. rows, arrow: as an embedded session has them.
-        A server gives Arrow for `always` and `exactly`, unless it is of an earlier version. Else rows come as values,
-        and moments and intervals that Python has not as the texts that DuckDB prints.
-        Raises errors.Error; OperationalError 08006 with `outcome_known` false if the connection is lost meanwhile.
+        `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. `rows` and `arrow` are as in an embedded
+        session. For `always` and `exactly` the server sends Arrow, unless it is too old. Otherwise rows arrive as
+        values, and timestamps and intervals that Python cannot represent arrive as DuckDB's text.
+
+        Raises errors.Error. A lost connection raises OperationalError 08006 with `outcome_known` false.
         """
         request = {**self._wishes(arrow), "sql": single_statement(sql) if ";" in sql else sql}
         if parameters is not None:
@@ -131,7 +133,7 @@ class RemoteSession:
         try:
             self._send(line)
             if self._cancelled == identifier:
-                self._send(_cancel_line(identifier))  # The first one may have overtaken the statement.
+                self._send(_cancel_line(identifier))  # The first cancel may have overtaken the statement.
             yield self._wire.descriptor
             if not self._wire.has_received(b'{"id":%d,"end"' % identifier):
                 yield BLOCKING
@@ -145,21 +147,21 @@ class RemoteSession:
             raise
 
     def _request_line(self, request: dict[str, Any], identifier: int | None) -> bytes:
-        """A statement or a fetch as a line, which asks for its rows in the fastest framing that the server knows."""
+        """Encode a statement or fetch request, asking for the fastest row framing that the server supports."""
         request = {**request, "id": identifier, "rows_per_line": MAX_ROWS_PER_LINE}
         if "arrow" in request and self._wire.takes_frames:
             request["frames"] = True
         return json.dumps(request).encode() + b"\n"
 
     def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
-        """What a request says of how its rows are to come."""
+        """Return the request fields that select the result format."""
         if arrow in (always, exactly):
             return {"arrow": LOSSLESS if arrow == exactly else PLAIN, "exact": True}
         return {"hold": True} if arrow is None else {"exact": True}
 
     def _send_ahead(self, rows: pa.RecordBatchReader, identifier: int) -> None:
-        """Send the rows for a statement: all of them or, raising what is in the way, none."""
-        from ..lines.batches import rows_requests  # Late: it needs Arrow.
+        """Upload a statement's input rows. On any error, the server discards those already sent."""
+        from ..lines.batches import rows_requests  # Imported lazily: it loads Arrow.
 
         try:
             if not self._wire.takes_arrow:
@@ -178,9 +180,9 @@ class RemoteSession:
             raise
 
     def undefined(self, names: Sequence[str]) -> list[str]:
-        """Those of some names that may be given to frames: no table or view has them. Raises errors.Error.
+        """Return the names that match no table or view, and so may refer to data frames. Raises errors.Error.
 
-        None at a server of an earlier version, which takes no frames.
+        The result is empty for an older server that does not accept data frames.
         """
         if self._closed:
             raise InterfaceError("the session is closed")
@@ -200,25 +202,25 @@ class RemoteSession:
         return found
 
     def take_notices(self) -> list[Notice]:
-        """What there is to tell about the statements that succeeded since the last call."""
+        """Return and clear the notices of the statements that succeeded since the last call."""
         taken = list(self._notices)
         self._notices.clear()
         return taken
 
     @property
     def address(self) -> str:
-        """Where the server sees it come from, unless something between them changes that."""
+        """Return the client's address as the server sees it, unless it is translated on the way."""
         return self._wire.address
 
     def cancel(self) -> None:
-        """Stop the statement that is running, if one is; it raises QueryCanceledError. Any thread may call it."""
+        """Cancel the running statement, if any, so that it raises QueryCanceledError. Any thread may call this."""
         identifier = self._running
         if identifier is not None and identifier != self._cancelled and not self._closed:
             self._cancelled = identifier
             self._wire.send(_cancel_line(identifier))
 
     def _abandon(self) -> None:
-        """Nobody waits for the running statement any more: cancel it, if that is possible without waiting."""
+        """Cancel a statement whose result is no longer wanted, if that is possible without blocking."""
         identifier = self._running
         if identifier is not None and identifier != self._cancelled and not self._closed:
             line = _cancel_line(identifier)
@@ -226,7 +228,7 @@ class RemoteSession:
                 self._cancelled = identifier
 
     def _give_up_rows(self, *, waits: bool) -> None:
-        """Nobody wants the rest of its rows, but a transaction goes on. waits: for the socket, if it is full."""
+        """Stop the current result without aborting its transaction. `waits` allows blocking on a full socket."""
         identifier = self._running
         if (
             identifier is not None
@@ -241,30 +243,27 @@ class RemoteSession:
 
     @property
     def in_transaction(self) -> bool:
-        """Whether BEGIN has begun a transaction that is not ended."""
+        """Return whether an explicit transaction is open."""
         return self.transaction_state != "none"
 
     @property
     def is_running(self) -> bool:
-        """Whether a statement runs, or its rows are still being read."""
+        """Return whether a statement is running or its rows are still being read."""
         return self._running is not None
 
     @property
     def closed(self) -> bool:
-        """Whether `close` was called, or the connection was lost."""
+        """Return whether `close` was called or the connection was lost."""
         return self._closed
 
     def notice_loss(self) -> bool:
-        """Count as closed if the server has hung up and nothing is under way that could have an answer still.
-
-        Returns whether the session is closed.
-        """
+        """Close the session if the server has disconnected and no reply is pending. Return whether it is closed."""
         if not self._closed and self._running is None and self._wire.is_lost:
             self.close()
         return self._closed
 
     def ping(self) -> None:
-        """Find out whether the server is there. Raises OperationalError (08006)."""
+        """Check that the server responds. Raises OperationalError (08006)."""
         if self._closed:
             raise InterfaceError("the session is closed")
         self.set_aside()
@@ -273,7 +272,7 @@ class RemoteSession:
             raise self._broken("unexpected response to a ping")
 
     def close(self) -> None:
-        """End the session; what it runs is cancelled by the server. Closing twice is fine."""
+        """Close the session, which cancels any running statement. This is idempotent."""
         if not self._closed:
             self._abandon()
             self._closed = True
@@ -285,7 +284,7 @@ class RemoteSession:
             self._wire.close()
 
     def _leave_result(self) -> None:
-        """In a forked process: its rows come to the parent."""
+        """Detach the open result in a forked child, because its rows go to the parent."""
         result = self._open() if self._open is not None else None
         if result is not None:
             forking.leave(result)
@@ -297,7 +296,7 @@ class RemoteSession:
         self.close()
 
     def _result(self, reply: dict[str, Any]) -> Result:
-        """The result that begins with this reply."""
+        """Build the result that begins with this reply."""
         if "columns" not in reply:
             rows = self._ended(reply)
             return Result((), str(reply["end"]["tag"]), rowcount=-1 if rows is None else rows)
@@ -308,7 +307,7 @@ class RemoteSession:
         return result
 
     def _streamed(self, reply: dict[str, Any], columns: tuple[Column, ...]) -> Result:
-        """A result whose rows are still to come."""
+        """Build a result whose rows have yet to be read."""
         source = self._rows = LineRows(self, columns)
         if "schema" in reply:
             arrow = source.arrow(reply["schema"])
@@ -325,11 +324,11 @@ class RemoteSession:
         return result
 
     def _resume(self, identifier: int | None, rows: LineRows) -> None:
-        """The last statement has ended, and its rows are about to be asked for once more."""
+        """Mark the last statement as running again, so that its rows can be fetched a second time."""
         self._running, self._rows = identifier, rows
 
     def _ended(self, reply: dict[str, Any]) -> int | None:
-        """Take note of an end. Returns its count of rows."""
+        """Process an `end` reply, and return its row count, if any."""
         end = reply.get("end")
         if not isinstance(end, dict):
             raise self._broken("unexpected response")
@@ -340,7 +339,7 @@ class RemoteSession:
         return None if rows is None else int(rows)
 
     def _note(self, told: dict[str, Any]) -> None:
-        """Keep the notices that a header or an end has. Those of newer servers may have more to them."""
+        """Collect the notices of a header or `end` reply, ignoring fields that newer servers may add."""
         for one in told.get("notices", ()):
             severity: Literal["NOTICE", "WARNING"] = (
                 "WARNING" if one.get("severity") == "WARNING" else "NOTICE"
@@ -350,22 +349,22 @@ class RemoteSession:
             )
 
     def set_aside(self) -> None:
-        """See to it that no rows of an earlier statement are still to come."""
+        """Buffer or discard the pending replies of earlier statements, so that a new request can be sent."""
         while self._unread is not None:
             self._pass_over(self._unread)
         rows, result = self._rows, self._open() if self._open is not None else None
         if rows is None:
             return
         if result is not None and result.streaming:
-            # Both keep an error for whoever reads the result.
+            # Both calls store any error for the result's reader.
             if not result.keep(BATCH_ROWS):
                 result.move(Path(tempfile.gettempdir()))
-            if not result.is_live:  # Else it was given up, and rows may be on their way.
+            if not result.is_live:  # Otherwise it was abandoned, and rows may still be in transit.
                 return
         rows.drain()
 
     def _pass_over(self, identifier: int) -> None:
-        """Read a line of an answer that nobody wants."""
+        """Read and discard one line of an abandoned request's reply."""
         try:
             reply = self._read(skips_rows=True)
         except Error:
@@ -379,7 +378,7 @@ class RemoteSession:
             self._unread = None
 
     def _reply(self) -> dict[str, Any]:
-        """The next reply, which must be an object. Raises the error that it tells."""
+        """Read the next reply, which must be an object. Raise the error that it reports, if any."""
         reply = self._read()
         if not isinstance(reply, dict):
             raise self._broken("received unexpected rows")
@@ -388,9 +387,9 @@ class RemoteSession:
     def _read(
         self, *, skips_rows: bool = False, read_rows: Callable[[bytes | Frame], Any] = _undecoded
     ) -> Any:
-        """The next reply: an object, or what `read_rows` makes of a frame or a line of rows.
+        """Read the next reply, and return an object, or the result of `read_rows` for a frame or line of rows.
 
-        Raises errors.Error if it tells one, or if there is none.
+        Raises errors.Error if the reply reports an error or the connection is lost.
         """
         try:
             found = self._wire.receive()
@@ -406,7 +405,7 @@ class RemoteSession:
         if isinstance(reply, dict) and "error" in reply:
             told = reply["error"]
             if "id" not in reply:
-                self.close()  # The server says why it hangs up.
+                self.close()  # An error without an ID means that the server is disconnecting.
             self._running = self._rows = None
             self.transaction_state = told.get("transaction", self.transaction_state)
             raise error_of(told)
@@ -417,7 +416,7 @@ class RemoteSession:
         try:
             self._wire.send(line, *more)
         except OperationalError:
-            # What the server said before it hung up tells more.
+            # The server's last message before it disconnected is more informative.
             try:
                 self._read()
             finally:

@@ -1,19 +1,20 @@
-"""Where a server is and who logs in there: the URL, the environment, the password file.
+r"""This module resolves connection parameters from a URL, the environment and the password file.
 
     duckraft://[USER[:PASSWORD]@][HOST[:PORT][,…]][/DATABASE][?OPTION=VALUE&…]
 
-Several hosts are the nodes of a cluster, any of which will do.
-The options are those of `OPTIONS`. What the URL does not say comes from the environment: `DUCKRAFT_USER`, and for each
-option its name in capitals, such as `DUCKRAFT_SSLMODE`; else it has a default. The user is whoever runs this process.
-Promises: what asks for safety is heeded or refused. A file for encryption asks for the `sslmode` that uses it.
+Several hosts name the nodes of a cluster, any of which may be used. `OPTIONS` lists the options. Values missing from
+the URL come from `DUCKRAFT_USER` and from variables named after the options, such as `DUCKRAFT_SSLMODE`, and then from
+defaults. The default user is the operating system user.
 
-A URL of PostgreSQL's clients means the same server: its line protocol is looked for at the port behind the one that is
-named, as 5433 is behind 5432.
+A security option is either honored or rejected. A TLS file implies the `sslmode` that uses it.
 
-A password comes from the URL, else from `DUCKRAFT_PASSWORD`, else from the password file: `DUCKRAFT_PASSFILE`, or
-`~/.duckraftpass`. That has lines `HOST:PORT:USER:PASSWORD`, where each of the first three may be `*`, and `\\` stands
-before a `:` or `\\` that is meant. The first line that fits counts. A file that others may read is refused.
-Leaves to others: connecting (`wire.py`), asking a person for the password (`shell`).
+A PostgreSQL URL refers to the same server. Its line protocol is expected on the next port, as 5433 follows 5432.
+
+The password comes from the URL, then `DUCKRAFT_PASSWORD`, then the file `DUCKRAFT_PASSFILE` or `~/.duckraftpass`. That
+file has lines `HOST:PORT:USER:PASSWORD`, where the first three fields may be `*`, and `\` escapes a literal `:` or `\`.
+The first matching line wins. A file that other users can read is rejected.
+
+`wire.py` connects, and `shell` prompts for passwords.
 """
 
 from __future__ import annotations
@@ -42,13 +43,15 @@ _FIELD = re.compile(r"((?:[^:\\]|\\.)*)(?::|$)")
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A server, and who logs in.
+    """A `Target` holds the address of a server and the credentials for it.
 
-    socket: the path of a unix socket, in place of host and port. sslmode: `disable`; `prefer`, which encrypts if the
-    server can; `require`, which goes no further without; `verify-ca`, which moreover wants a certificate that is signed
-    by one of sslrootcert (PEM; the system's if it is empty); `verify-full`, which wants it to be for this host, too.
-    sslcert, sslkey: the client's own certificate and its key (PEM). connect_timeout_s: until it has logged in.
-    others: (host, port) of further servers that have the same database.
+    - `socket` is the path of a Unix socket, used instead of `host` and `port`.
+    - `sslmode` is `disable`, `prefer` (TLS if available), `require`, `verify-ca` or `verify-full`. `verify-ca` checks
+      the certificate against `sslrootcert` (PEM, or the system's CAs if empty), and `verify-full` also checks the host
+      name.
+    - `sslcert` and `sslkey` are the client's own certificate and key (PEM).
+    - `connect_timeout_s` applies until the login is complete.
+    - `others` has the (host, port) of further servers with the same database.
     """
 
     host: str = "127.0.0.1"
@@ -67,9 +70,9 @@ class Target:
 
     @classmethod
     def parse(cls, url: str) -> Target:
-        """The target of a URL. Raises ProgrammingError (22023)."""
+        """Parse a URL. Raises ProgrammingError (22023)."""
         try:
-            # `urlsplit` takes one host only: it refuses an IPv6 address beside others.
+            # `urlsplit` handles only one host, and rejects an IPv6 address in a list.
             start, places, end = _AROUND_HOSTS.split(url)[1:4]
             first, *others = places.split(",")
             parts = urlsplit(start + first + end)
@@ -108,13 +111,13 @@ class Target:
         )
 
     def each(self) -> Iterator[Target]:
-        """This target, and then the same with each of the other servers in its place."""
+        """Yield this target, and then a copy with each of the other servers first."""
         places = self._places
         for index, (host, port) in enumerate(places):
             yield replace(self, host=host, port=port, others=(*places[index + 1 :], *places[:index]))
 
     def __str__(self) -> str:
-        """The URL without the password, for messages."""
+        """Return the URL without the password, for messages."""
         user = f"{quote(self.user, safe='')}@" if self.user else ""
         database = f"/{quote(self.database, safe='')}" if self.database else ""
         if self.socket:
@@ -127,7 +130,7 @@ class Target:
         return ((self.host, self.port), *self.others)
 
     def find_password(self) -> str | None:
-        """The password that is to be had without asking a person; None if there is none. Raises OperationalError."""
+        """Return the password from the URL, environment or password file, or None. Raises OperationalError."""
         if self.password is not None:
             return self.password
         given = os.environ.get("DUCKRAFT_PASSWORD")
@@ -158,16 +161,16 @@ class Target:
 OPTIONS = frozenset(
     {"sslmode", "sslrootcert", "sslcert", "sslkey", "socket", "connect_timeout", "application_name"}
 )
-"""What a URL may have behind its `?`. `Target` says what they mean."""
+"""A URL's query string may have these options, which `Target` describes."""
 
 
 def is_url(text: str) -> bool:
-    """Whether a text means a server, and not a directory."""
+    """Return whether a text is a server URL rather than a directory."""
     return text.startswith((SCHEME, *POSTGRES_SCHEMES))
 
 
 def check_private(path: Path, what: str) -> None:
-    """Raise OperationalError (28000) if others may read a file that has a secret; OSError if there is none."""
+    """Raise OperationalError (28000) if other users can access a secret file, or OSError if it is missing."""
     mode = path.stat().st_mode
     if stat.S_ISREG(mode) and mode & 0o077:
         raise OperationalError(
@@ -176,7 +179,7 @@ def check_private(path: Path, what: str) -> None:
 
 
 def _options(query: str) -> dict[str, str]:
-    """What stands behind the `?` of a URL. Raises ProgrammingError."""
+    """Parse and validate a URL's query string. Raises ProgrammingError."""
     pairs = parse_qsl(query, keep_blank_values=True)
     given = dict(pairs)
     unknown = sorted(given.keys() - OPTIONS)
@@ -188,10 +191,10 @@ def _options(query: str) -> dict[str, str]:
 
 
 def _encryption(given: dict[str, str], environment: dict[str, str]) -> str:
-    """The `sslmode` that options ask for, `given` by the URL or by others. Raises ProgrammingError if none can do that.
+    """Return the `sslmode` implied by the URL's options (`given`) and the environment.
 
-    A file asks for the least that uses it, as for PostgreSQL's clients; but if the URL has a mode, files of the
-    environment may remain unused.
+    As with PostgreSQL clients, a TLS file implies the weakest mode that uses it. If the URL sets a mode, files from the
+    environment may remain unused. Raises ProgrammingError if the options conflict.
     """
     options = environment | given
     mode, authority, certificate = (options.get(name) for name in ("sslmode", "sslrootcert", "sslcert"))
@@ -219,7 +222,7 @@ def _options_of_environment() -> dict[str, str]:
 
 
 def _password_in(line: str, wanted: tuple[str, ...]) -> str | None:
-    """The password in a line of the password file, if the line is meant."""
+    """Return the password in a line of the password file, or None if the line does not match."""
     if line.startswith("#"):
         return None
     fields, at = [], 0
@@ -238,7 +241,7 @@ def _plain(text: str) -> str:
 
 
 def _port(given: int | None, behind: int) -> int:
-    """The port of the line protocol. behind: how far it is from the one that was given. Raises ValueError."""
+    """Return the line protocol's port: the default, or the given port plus an offset. Raises ValueError."""
     port = DEFAULT_PORT if given is None else given + behind
     if port > 65_535:
         raise ValueError(f"there is no valid port after {given}")
@@ -246,7 +249,7 @@ def _port(given: int | None, behind: int) -> int:
 
 
 def _host_and_port(place: str, behind: int) -> tuple[str, int]:
-    """The parts of `HOST[:PORT]`. Raises ValueError."""
+    """Parse `HOST[:PORT]`. Raises ValueError."""
     parts = urlsplit(f"//{place}")
     if not parts.hostname:
         raise ValueError("the host list has an empty entry")
@@ -254,7 +257,7 @@ def _host_and_port(place: str, behind: int) -> tuple[str, int]:
 
 
 def _system_user() -> str:
-    """Who runs this process; empty if the system has no name for it."""
+    """Return the name of the operating system user, or "" if there is none."""
     try:
         return getpass.getuser()
     except (KeyError, OSError):

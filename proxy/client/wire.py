@@ -1,8 +1,8 @@
-"""A blocking connection to a server that two threads may use: one that sends and reads, others that cancel.
+"""This module implements a blocking client connection. One thread sends and reads, and others may cancel.
 
-Promises: lines and frames are sent whole; waiting for the server holds no lock that a cancel needs; a connection that
-is lost is told as OperationalError 08006. A large frame is received straight into the memory that Arrow reads.
-Leaves to others: what the lines mean (`login.py`, `session.py`).
+Lines and frames are never interleaved, and waiting for the server holds no lock that a cancel needs. A lost connection
+raises OperationalError 08006. A large frame is received directly into the memory that Arrow reads. `login.py` and
+`session.py` interpret the messages.
 """
 
 from __future__ import annotations
@@ -29,18 +29,18 @@ if TYPE_CHECKING:
 
 _READ_BYTES = 1 << 18
 _AFTER_FRAME_BYTES = 1 << 12
-"""Another frame is likely to follow, and what is read together with its header must be copied."""
+"""Reads after a frame are small: another frame is likely, and bytes read with its header must be copied."""
 _MOST_PIECES = 1024
-"""IOV_MAX."""
+"""This is the system's IOV_MAX."""
 _KEEPALIVE_IDLE_S = 60
 _HUNG_UP = select.POLLHUP | select.POLLERR | getattr(select, "POLLRDHUP", 0)
-"""Without the last, which only Linux has, a server that has hung up is noticed when it is sent something."""
+"""Only Linux has POLLRDHUP. Elsewhere, a disconnect is noticed on the next send."""
 
 
 class Wire:
-    """A socket, from connecting to closing. Raises OperationalError (08001) if nobody answers.
+    """A `Wire` owns a socket to the server. Raises OperationalError (08001) if it cannot connect.
 
-    connected: a socket to the target that somebody else has connected.
+    `connected` supplies a socket that is already connected to the target.
     """
 
     def __init__(self, target: Target, connected: socket.socket | None = None) -> None:
@@ -50,37 +50,37 @@ class Wire:
         self._socket.setblocking(False)
         stays_here(self, lambda wire: wire._socket.close())
         self._use = threading.Lock()
-        """Held for single calls of the socket, none of which blocks: OpenSSL takes one thread at a time."""
+        """This lock is held for each non-blocking socket call, because OpenSSL allows one thread at a time."""
         self._sending = threading.Lock()
-        """Held while a line is on its way."""
+        """This lock is held until a whole message has been sent."""
         self._unsent = b""
         self._splitter = Splitter()
         self._received: deque[bytes | Frame] = deque()
         self._read_bytes = _READ_BYTES
         self._failure: OperationalError | None = None
-        """`has_received` leaves it to the next `receive`."""
+        """`has_received` stores its error here for the next `receive` to raise."""
         self.is_encrypted = False
         self.max_line_bytes = 0
-        """The longest line that the server takes; 0 if it did not say."""
+        """This is the longest line that the server accepts, or 0 if it is unknown."""
         self.takes_arrow = False
-        """Whether the server takes and gives rows as Arrow."""
+        """This is true if the server sends and accepts rows as Arrow."""
         self.takes_frames = False
-        """Whether it does so in binary frames."""
+        """This is true if the server supports binary frames for Arrow."""
 
     @property
     def address(self) -> str:
-        """This end of it, as the server's list of sessions has it if nothing between them changes it."""
+        """Return the local address, as the server's session list shows it unless it is translated on the way."""
         name = self._socket.getsockname()
         if not isinstance(name, tuple):
             return ""
         return f"[{name[0]}]:{name[1]}" if ":" in name[0] else f"{name[0]}:{name[1]}"
 
     def established(self) -> None:
-        """From now on the server may take as long as it likes."""
+        """Remove the connect timeout, so that later waits are unlimited."""
         self._deadline = None
 
     def encrypt(self) -> None:
-        """Do what TLS begins with. Raises OperationalError (08006) for a certificate that is not trusted."""
+        """Run the TLS handshake. Raises OperationalError (08006) if the certificate is not trusted."""
         if self._received or not self._splitter.is_at_boundary:
             raise OperationalError("received unencrypted data before the TLS handshake", sqlstate="08P01")
         encrypted = _tls(self._target).wrap_socket(
@@ -107,9 +107,9 @@ class Wire:
         self.is_encrypted = True
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """Send whole lines or frames. Any thread may call it. Raises OperationalError (08006).
+        """Send whole lines or frames. Any thread may call this. Raises OperationalError (08006).
 
-        more: follows `data` with nothing in between, without being copied.
+        `more` directly follows `data`, and is not copied.
         """
         with self._sending:
             left = [memoryview(piece) for piece in (self._unsent + data, *more) if len(piece)]
@@ -138,7 +138,7 @@ class Wire:
             self._sending.release()
 
     def receive(self) -> bytes | Frame:
-        """The next frame, or line that is not blank. Raises OperationalError: 08006, or as `Splitter.feed` does."""
+        """Return the next frame or non-blank line. Raises OperationalError: 08006, or as `Splitter.feed` does."""
         while True:
             while not self._received:
                 self._read()
@@ -148,11 +148,11 @@ class Wire:
 
     @property
     def descriptor(self) -> int:
-        """This is the socket's number, or -1 if it is closed."""
+        """Return the socket's file descriptor, or -1 if it is closed."""
         return self._socket.fileno()
 
     def has_received(self, start: bytes) -> bool:
-        """Take in what has arrived, and return whether the last line begins like this. It never waits."""
+        """Read the available data without blocking, and return whether the last line begins with `start`."""
         try:
             self._read_available()
         except OperationalError as error:
@@ -167,22 +167,22 @@ class Wire:
 
     @property
     def is_lost(self) -> bool:
-        """Whether the server has hung up, as far as this machine has heard. It waits for nothing."""
+        """Return whether the server is known to have disconnected. This never blocks."""
         poll = select.poll()
         try:
             poll.register(self._socket, _HUNG_UP)
         except ValueError:
-            return True  # It is closed.
+            return True  # The socket is closed.
         return bool(poll.poll(0))
 
     def close(self) -> None:
-        """Hang up. Closing twice is fine."""
+        """Close the connection. This is idempotent."""
         with suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
 
     def _send_some(self, pieces: list[memoryview]) -> int:
-        """How many bytes could be sent; 0 if the socket must be waited for."""
+        """Send without blocking, and return the number of bytes sent, which is 0 if the socket is not ready."""
         with self._use:
             try:
                 if len(pieces) == 1 or isinstance(self._socket, ssl.SSLSocket):
@@ -206,7 +206,7 @@ class Wire:
             self._wait(event)
 
     def _read_available(self) -> int | None:
-        """Take in what has arrived. Returns the event to wait for if nothing has. Raises OperationalError."""
+        """Read the available data, or return the poll event to wait for. Raises OperationalError."""
         space = self._splitter.space
         with self._use:
             try:
@@ -244,7 +244,7 @@ class Wire:
 
 
 def _after(pieces: list[memoryview], sent: int) -> list[memoryview]:
-    """What is left after so many bytes. Its first piece is not empty."""
+    """Return the pieces that remain after `sent` bytes. The first of them is not empty."""
     for at, piece in enumerate(pieces):
         if sent < len(piece):
             return [piece[sent:], *pieces[at + 1 :]]
@@ -253,7 +253,7 @@ def _after(pieces: list[memoryview], sent: int) -> list[memoryview]:
 
 
 def _tls(target: Target) -> ssl.SSLContext:
-    """How to encrypt. Raises OperationalError for files that cannot be used, and for a key that others may read."""
+    """Build the TLS context. Raises OperationalError for unusable files, or a key that other users can read."""
     authority, certificate, key = (
         Path(name) if name else None for name in (target.sslrootcert, target.sslcert, target.sslkey)
     )

@@ -1,13 +1,13 @@
-"""What a node answers by HTTP.
+"""This module defines a node's HTTP endpoints.
 
-    /healthz, /readyz    for whoever starts nodes anew, and whoever sends them clients; nobody logs in there
-    /metrics             for Prometheus
-    /                    the page, and /changes, by which it stays as things are
-    /sessions/s7/plan    how the statement of a session is run
-    /sessions/s7/cancel  stops it; /sessions/s7/end hangs up
+    /healthz, /readyz    probes for process supervisors and load balancers, without authentication
+    /metrics             metrics for Prometheus
+    /                    the dashboard, which /changes keeps up to date
+    /sessions/s7/plan    the plan of a session's statement
+    /sessions/s7/cancel  cancels that statement; /sessions/s7/end disconnects the session
 
-Promises: what is slow waits in threads of its own, never in the event loop; the page is made once for all who look.
-Leaves to others: who may look (`visitors.py`), what they see (`page/`).
+Slow work runs in threads, never in the event loop. The dashboard is rendered once for all viewers. `visitors.py`
+controls access, and `page/` renders the content.
 """
 
 from __future__ import annotations
@@ -54,20 +54,20 @@ HEADERS = [
     ("X-Content-Type-Options", "nosniff"),
     ("Cache-Control", "no-store"),
 ]
-"""Of every answer: the page loads nothing from elsewhere, runs no script but its own, and stands in no frame."""
+"""Every response has these headers. They forbid external resources, foreign scripts and framing."""
 
 MOST_STREAMS = MOST_CONNECTIONS * 3 // 4
-"""So many pages are kept as things are; there is room left for those who probe and measure."""
+"""At most this many dashboards get live updates, which leaves connections for probes and metrics."""
 
 _STATIC = Path(__file__).parent / "static"
 _TYPES = {".css": "text/css", ".js": "text/javascript", ".svg": "image/svg+xml"}
 
 _VERBS = {"cancel": "CANCEL", "end": "KILL"}
-"""What the page calls them, and what SQL does."""
+"""This maps the dashboard's actions to SQL verbs."""
 
 
 class _Answers:
-    """The answers that need something of the server."""
+    """These request handlers need access to the server."""
 
     def __init__(self, server: Server, host: str, is_closing: threading.Event) -> None:
         self._server = server
@@ -79,7 +79,7 @@ class _Answers:
 
     @asynccontextmanager
     async def watch(self, _: Starlette) -> AsyncIterator[None]:
-        """Note figures for the charts, while the server runs."""
+        """Sample statistics for the charts while the server runs."""
 
         async def note() -> None:
             while True:
@@ -128,7 +128,7 @@ class _Answers:
         return Response(status_code=204)
 
     async def _events(self, visitor: Visitor) -> AsyncIterator[str]:
-        """The parts of the page that have changed, whenever some have. A slow browser skips what it has missed."""
+        """Stream the changed parts of the dashboard as server-sent events. A slow browser skips updates."""
         sent: dict[str, str] = {}
         self._streams += 1
         try:
@@ -143,7 +143,7 @@ class _Answers:
 
 
 def application(server: Server, host: str, is_closing: threading.Event) -> ASGIApp:
-    """What uvicorn runs. host: where it listens. is_closing: ends what would go on for ever."""
+    """Build the ASGI application for a listener on `host`. Setting `is_closing` ends its event streams."""
     answers = _Answers(server, host, is_closing)
     routes = [
         Route("/healthz", answers.health),
@@ -161,7 +161,7 @@ def application(server: Server, host: str, is_closing: threading.Event) -> ASGIA
 
 
 def _static_route(file: Path) -> Route:
-    """A file of the page: read once, and no secret."""
+    """Return a route for a static file, which is read once and needs no authentication."""
     content = file.read_bytes()
 
     async def answer(_: Request) -> Response:
@@ -177,7 +177,7 @@ async def _refuse(_: Request, error: Exception) -> Response:
 
 
 def _paced(answer: ASGIApp) -> ASGIApp:
-    """The same, but no faster than one address may ask."""
+    """Wrap an application in a rate limit per client address."""
     pace = Pace()
 
     async def wait(scope: Scope, receive: Receive, send: Send) -> None:

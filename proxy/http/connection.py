@@ -1,8 +1,7 @@
-"""Connections of browsers: uvicorn's, bounded in number and in patience.
+"""This module adds a connection limit and an idle timeout to uvicorn's HTTP connections.
 
-Promises: there are never more than the limit, so that they take no descriptors from the clients of the database. For
-the next one another makes way that is not being answered. Who has asked nothing for a while is hung up on, too, also if
-the request is still being sent.
+The limit keeps HTTP clients from using up the file descriptors of database clients. At the limit, a new connection
+evicts an idle one. A connection that makes no request for a while is closed, even if it is still sending one.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ PATIENCE_S = 20.0
 
 
 def connection_class(listening: Listening) -> type[asyncio.Protocol]:
-    """The connections of a listener, which counts them."""
+    """Return a connection class that enforces the limits and updates the listener's counters."""
 
     crowd: Crowd[HttpConnection] = Crowd()
 
@@ -54,11 +53,11 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
                 self._watch.cancel()
 
         def is_idle(self) -> bool:
-            """Whether nothing is being answered."""
+            """Return whether no response is in progress."""
             return self.cycle is None or self.cycle.response_complete
 
         def _look(self) -> None:
-            """Hang up if no request came since the last look, and none is being answered."""
+            """Close the connection if it has been idle since the previous check."""
             is_idle = self.is_idle()
             if is_idle and self.cycle is self._answered:
                 self.transport.abort()

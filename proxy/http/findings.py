@@ -1,4 +1,4 @@
-"""What is wrong, where, and since when: the first thing that the page says."""
+"""This module finds the current problems, which the dashboard lists first."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .readiness import MOST_LAG_S
 from .snapshot import Record, Snapshot
 
 LONG_WAIT_S = 10.0
-"""Who waits for a lock for longer than this is in trouble."""
+"""A lock wait that lasts longer than this is reported."""
 _TOLD_HERE = frozenset(
     {
         "no_quorum",
@@ -25,11 +25,11 @@ _TOLD_HERE = frozenset(
         "lock_wait",
     }
 )
-"""Built-in alerts about what is found here, at once."""
+"""These built-in alerts are not listed, because this module reports the same problems without their delay."""
 
 
 class Level(IntEnum):
-    """How bad it is."""
+    """A `Level` is the severity of a problem."""
 
     WARNING = 1
     CRITICAL = 2
@@ -37,7 +37,7 @@ class Level(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Something that is wrong. what: and where, one sentence. since: None if that is not known. advice: what to do."""
+    """A `Finding` is a problem. `what` describes it in one sentence, and `since` is None if its start is unknown."""
 
     level: Level
     what: str
@@ -46,7 +46,7 @@ class Finding:
 
 
 def find(snapshot: Snapshot) -> list[Finding]:
-    """What is wrong, the worst first."""
+    """Return the current problems, most severe first."""
     return sorted(
         (
             *_server(snapshot),
@@ -113,7 +113,7 @@ def _replicas(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _locks(snapshot: Snapshot) -> Iterator[Finding]:
-    """On each node the one that has waited for longest."""
+    """Yield a finding for each node's longest lock wait, if that exceeds `LONG_WAIT_S`."""
     for node, transactions in snapshot.transactions.items():
         names = {one.transaction or one.session: one.session for one in transactions}
         begun = {one.session: one.statement_at for one in snapshot.sessions.get(node, ())}
@@ -141,6 +141,6 @@ def _alerts(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _last(events: Sequence[Record], kind: str, node: str | None = None) -> datetime | None:
-    """When something has happened last, to this node if one is given."""
+    """Return the time of the latest event of a kind, optionally for one node, or None."""
     found = (event for event in reversed(events) if event["event"] == kind and node in (None, event["node"]))
     return next((event["happened_at"] for event in found), None)

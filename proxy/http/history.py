@@ -1,6 +1,6 @@
-"""How many statements there were lately and how long they took: what the charts show.
+"""This module samples statement throughput and latency for the dashboard's charts.
 
-Promises: a fixed number of points, whether anybody looks or not, so that whoever comes sees what led there.
+It keeps a fixed number of points even while the dashboard is closed, so that a new viewer sees the recent past.
 """
 
 from __future__ import annotations
@@ -18,16 +18,17 @@ if TYPE_CHECKING:
 
 STEP_S = 5.0
 POINTS = 180
-"""A quarter of an hour."""
+"""This many points cover 15 minutes."""
 _ALL = Shape("", "", "")
-"""Of all statements."""
+"""This shape stands for all statements."""
 
 
 @dataclass(frozen=True, slots=True)
 class Point:
-    """What happened in one step. at: its end, in seconds since 1970. median_s, p95_s: None if there were no statements.
+    """A `Point` summarizes the interval that ends at Unix time `at`.
 
-    running: statements that ran at the end. queued: those that waited for a slot then.
+    `median_s` and `p95_s` are None if there were no statements. `running` and `queued` count the statements that were
+    running or waiting for admission at its end.
     """
 
     at: float
@@ -40,7 +41,7 @@ class Point:
 
 
 class History:
-    """Of one database. `note` is called by one thread, every `STEP_S`."""
+    """A `History` holds the recent points of one database. One thread calls `note` every `STEP_S`."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
@@ -48,11 +49,11 @@ class History:
         self._points: deque[Point] = deque(maxlen=POINTS)
 
     def points(self) -> tuple[Point, ...]:
-        """Those that there are, the oldest first."""
+        """Return the recorded points, oldest first."""
         return tuple(self._points)
 
     def note(self, now: float) -> None:
-        """Add the point of the step that ends now, in seconds since 1970. The first call only begins."""
+        """Add a point for the interval that ends at Unix time `now`. The first call only sets the baseline."""
         total = Figures(_ALL)
         for figures in self._gateway.monitor.kinds().values():
             total.merge(figures)
@@ -78,12 +79,12 @@ class History:
 
 
 def looks_at_rules(application: str | None, address: str | None) -> bool:
-    """Whether a session is that of the database itself which looks at the rules of alerts, every second."""
+    """Return whether a session is the internal one that evaluates the alert rules every second."""
     return application == "alerts" and not address
 
 
 def since(total: Figures, before: Figures) -> Figures:
-    """What was counted between two moments."""
+    """Return the difference between two cumulative statistics."""
     step = Figures(_ALL)
     step.calls = total.calls - before.calls
     step.errors = total.errors - before.errors

@@ -1,6 +1,6 @@
-"""HTML that cannot be injected into: text is escaped unless it was made here.
+"""This module builds HTML safely: all text is escaped unless this module produced it.
 
-element("a", "Ada & Bo", href="/x")      <a href="/x">Ada &amp; Bo</a>
+    element("a", "Ada & Bo", href="/x")      <a href="/x">Ada &amp; Bo</a>
 """
 
 from __future__ import annotations
@@ -12,19 +12,20 @@ _VOID = frozenset({"br", "hr", "img", "input", "link", "meta"})
 
 
 class Html(str):
-    """What is HTML already. Texts that are put together with `+` or an f-string are plain texts again."""
+    """An `Html` is a string that needs no escaping. Combining it with `+` or an f-string gives a plain string."""
 
     __slots__ = ()
 
 
 Child = str | None
-"""A text, which is escaped; `Html`, which is not; or nothing."""
+"""A child is a string, which is escaped, `Html`, which is not, or None, which is omitted."""
 
 
 def element(tag: str, *children: Child, **attributes: str | float | bool | None) -> Html:
-    """An element. attributes: `_` stands for `-`, but at the end, where it is for Python (`class_`).
+    """Build an HTML element.
 
-    One that is None or False is left out, one that is True has no value.
+    In attribute names, `_` becomes `-`, and a trailing `_` is dropped (`class_`). An attribute that is None or False is
+    omitted, and one that is True has no value.
     """
     parts = [f"<{tag}"]
     for name, value in attributes.items():
@@ -39,7 +40,7 @@ def element(tag: str, *children: Child, **attributes: str | float | bool | None)
 
 
 def join(children: Iterable[Child]) -> Html:
-    """Several, one behind the other."""
+    """Concatenate children, escaping plain strings."""
     return Html("".join(map(_escaped, children)))
 
 

@@ -1,4 +1,4 @@
-"""The parts of the page as they are now, made once for all who look, and only while somebody does."""
+"""This module renders the dashboard's parts on demand, once for all viewers."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ INTERVAL_S = 1.0
 
 
 class Publisher:
-    """Used in one event loop."""
+    """A `Publisher` caches the rendered parts. It is used in one event loop."""
 
     def __init__(self, observer: Observer) -> None:
         self._observer = observer
         self._parts: Mapping[bool, Mapping[str, Html]] = {}
-        """By whether they are for those who may operate."""
+        """The key is whether the viewer has the OPERATE privilege."""
         self._made_s = float("-inf")
         self._making = asyncio.Lock()
         self._looking: asyncio.Task[None] | None = None
 
     async def parts(self, *, may_operate: bool) -> Mapping[str, Html]:
-        """The parts of the page by the ids of their elements, no older than `INTERVAL_S`."""
+        """Return the dashboard's parts by element ID, at most `INTERVAL_S` old."""
         async with self._making:
             if time.monotonic() - self._made_s >= INTERVAL_S:
                 self._look_closer()
@@ -39,7 +39,7 @@ class Publisher:
         return {False: parts, True: parts_of_operators(snapshot, parts)}
 
     def _look_closer(self) -> None:
-        """Have what takes longer ready for one of the next times."""
+        """Start refreshing the expensive data in the background if that is due, for a later update."""
         is_looking = self._looking is not None and not self._looking.done()
         if not is_looking and self._observer.must_look_closer:
             self._looking = asyncio.create_task(asyncio.to_thread(self._observer.look_closer))

@@ -1,4 +1,4 @@
-"""Whether a node lives, and whether it can serve: what `/healthz` and `/readyz` say."""
+"""This module implements the liveness (`/healthz`) and readiness (`/readyz`) checks."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ if TYPE_CHECKING:
     from ..server import Server
 
 MOST_LAG_S = 10.0
-"""A replica that is farther behind has not caught up."""
+"""A replica whose lag exceeds this has not caught up."""
 _ANSWER_S = 5.0
 
 
 async def why_dead(server: Server) -> str | None:
-    """Why the process should be started anew; None if its database can work, and its event loop answers."""
+    """Return why the process should be restarted, or None if its database works and its event loop responds."""
 
     async def answer() -> None:
         return
@@ -32,7 +32,7 @@ async def why_dead(server: Server) -> str | None:
 
 
 def why_not_ready(server: Server) -> str | None:
-    """Why no clients should be sent here; None if they can."""
+    """Return why the node should not receive clients, or None if it is ready."""
     if server.is_stopping or server.stop_asked.done():
         return "the server is shutting down"
     if not server.may_run.is_set():
@@ -47,7 +47,7 @@ def why_not_ready(server: Server) -> str | None:
 
 
 def _why_apart(cluster: Cluster) -> str | None:
-    """Why a node could not answer as the others do."""
+    """Return why the node is not in sync with its cluster, or None."""
     if not cluster.has_quorum:
         return "a majority of the nodes is unreachable"
     if not any(node.is_primary and node.is_present for node in cluster.nodes()):

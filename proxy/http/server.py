@@ -1,7 +1,7 @@
-"""Listens for HTTP, in a thread and an event loop of its own, so that no statement waits for a browser.
+"""This module serves HTTP on its own thread and event loop, so that no statement waits for a browser.
 
-Promises: so many connections and no more; one that sends no request is ended. With a certificate, it is HTTPS.
-Leaves to others: HTTP itself (uvicorn), what is answered (`application.py`).
+The number of connections is limited, and idle ones are closed. With a certificate, it serves HTTPS. uvicorn implements
+HTTP, and `application.py` the endpoints.
 """
 
 from __future__ import annotations
@@ -30,9 +30,9 @@ log = logging.getLogger("duckraft.http")
 
 
 class HttpServer:
-    """Made in the server's event loop, which must not end before this is closed. Raises OperationalError.
+    """An `HttpServer` is created in the server's event loop, which must outlive it. Raises OperationalError.
 
-    It listens from the start: who comes early waits until the thread has loaded what it needs.
+    It listens immediately, so early clients wait until its thread has finished its imports.
     """
 
     def __init__(self, server: Server, address: Address) -> None:
@@ -48,7 +48,7 @@ class HttpServer:
         self._thread = start_thread(self._run, name="duckraft-http")
 
     def close(self) -> None:
-        """End what is being answered, and the thread. Not in the event loop that it serves."""
+        """End the responses in progress and join the thread. Do not call this in the server's event loop."""
         self._is_closing.set()
         if not self._closing.done():
             self._closing.set_result(None)
@@ -74,7 +74,7 @@ class HttpServer:
             ws="none",
             lifespan="on",
             log_config=None,
-            log_level="error",  # What else it has to say, strangers could fill the log with.
+            log_level="error",  # At lower levels, unauthenticated clients could flood the log.
             access_log=False,
             proxy_headers=False,
             server_header=False,
@@ -87,7 +87,7 @@ class HttpServer:
 
         class Uvicorn(uvicorn.Server):
             async def main_loop(self) -> None:
-                """Uvicorn's own wakes ten times a second to look whether it is to exit."""
+                """Wait for shutdown. This replaces uvicorn's loop, which polls ten times a second."""
                 closed = asyncio.wrap_future(closing)
                 while not closed.done():
                     await self.on_tick(0)  # Renews the Date header.
@@ -100,7 +100,7 @@ class HttpServer:
             log.exception("HTTP server stopped unexpectedly")
 
     def _following(self, context: ssl.SSLContext) -> ssl.SSLContext:
-        """The context; who comes after a RELOAD gets the certificate that is in force then."""
+        """Make a TLS context switch each connection to the current certificate, so that RELOAD takes effect."""
 
         def choose(connection: ssl.SSLObject, *_: object) -> None:
             if self._server.tls is not None:

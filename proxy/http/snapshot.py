@@ -1,7 +1,7 @@
-"""What the page shows of a node and its cluster, taken at one time.
+"""This module collects the state of a node and its cluster for the dashboard.
 
-Promises: it is what the system tables of the same names hold. Taking it waits for no statement, and a moment at most
-for other nodes.
+The data matches the system tables of the same names. Collecting it never waits for a statement, and only briefly for
+other nodes.
 """
 
 from __future__ import annotations
@@ -32,24 +32,25 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 _ANSWER_S = 0.3
-"""How long a node may take that is there and does not answer."""
+"""A snapshot waits at most this long for another node to respond."""
 _OLD_S = 15.0
-"""How old what takes longer to find out may be."""
+"""The expensive data is refreshed when it is this old."""
 _SHARE = 50
-"""Where there are very many tables, counting their rows still takes no more than a fiftieth of the time."""
+"""Even with very many tables, counting their rows takes at most a fiftieth of the time."""
 _MOST_SLOW, _MOST_COSTLY = 20, 10
 
 Record = Mapping[str, Any]
-"""A row of a system table, by the names of its columns."""
+"""A record is a row of a system table, keyed by column name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """taken_at: in seconds since 1970. node: the one that tells; empty without a cluster. shards: how many it has.
+    """A `Snapshot` holds the dashboard's data as of Unix time `taken_at`.
 
-    tables: the shards of all tables. costly: the statements that took most time in the last hour. slow_queries: the
-    last ones, the latest first. points: for the charts. The rest is named after system tables; sessions and
-    transactions are those of all nodes, by node, the primary's first.
+    `node` is the reporting node, or empty without a cluster, and `shards` is its number of shards. `tables` lists the
+    shards of all tables. `costly` has the statements with the most total time in the last hour, and `slow_queries` the
+    recent slow ones, newest first. `points` feeds the charts. The other fields are named after system tables.
+    `sessions` and `transactions` are keyed by node, with the primary first.
     """
 
     taken_at: float
@@ -76,7 +77,7 @@ class Snapshot:
 
 
 class Observer:
-    """Takes snapshots, one at a time. history: of the same database."""
+    """An `Observer` takes snapshots, one at a time. `history` must belong to the same database."""
 
     def __init__(self, server: Server, history: History) -> None:
         self._database = server.database
@@ -88,7 +89,7 @@ class Observer:
         self._due_s = float("-inf")
 
     def take(self) -> Snapshot:
-        """How things are now."""
+        """Return a snapshot of the current state."""
         gateway = self._database.gateway
         monitoring = self._database.monitoring
         return Snapshot(
@@ -117,14 +118,13 @@ class Observer:
 
     @property
     def must_look_closer(self) -> bool:
-        """Whether what `look_closer` has found is old."""
+        """Return whether the data from `look_closer` is due for a refresh."""
         return time.monotonic() >= self._due_s
 
     def look_closer(self) -> None:
-        """Find out what takes longer, for the snapshots from now on: the rows of all shards, what statements cost,
-        how the groups are.
+        """Refresh the expensive data for later snapshots: shard row counts, statement costs and group status.
 
-        Apart from them, since it asks the database, which may be what is not well.
+        This is separate from `take` because it queries the database, which may be unhealthy.
         """
         began_s = time.monotonic()
         self._costly = nlargest(
@@ -134,7 +134,7 @@ class Observer:
         )
         self._groups = _records(self._database.gateway, "groups")
         self._group_replicas = _records(self._database.gateway, "group_replicas")
-        with suppress(Error):  # A table was dropped meanwhile, or cannot be read: the last answer stays.
+        with suppress(Error):  # If a table was dropped or is unreadable, keep the previous data.
             self._tables = self._database.sharding.shards()
         took_s = time.monotonic() - began_s
         self._due_s = began_s + max(_OLD_S, took_s * _SHARE)
@@ -143,7 +143,7 @@ class Observer:
 def _of_all_nodes(
     gateway: Gateway, name: str, here: Sequence[T], made: Callable[..., T]
 ) -> dict[str, Sequence[T]]:
-    """What a system table has on each node that answers. here: on this one. made: of a row."""
+    """Return a system table's entries by responding node. `here` has this node's, and `made` converts a row."""
     cluster = gateway.cluster
     if cluster is None:
         return {"": here}
@@ -156,7 +156,7 @@ def _of_all_nodes(
 
 
 def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
-    """As the primary has them, if it answers."""
+    """Return the status of the subscriptions, from the primary if it responds."""
     if not gateway.catalog.subscriptions:
         return ()
     by_node = _of_all_nodes(gateway, "subscriptions", gateway.subscriptions.statuses(), SubscriptionStatus)
@@ -164,7 +164,7 @@ def _subscriptions(gateway: Gateway) -> Sequence[SubscriptionStatus]:
 
 
 def _records(gateway: Gateway, name: str) -> list[Record]:
-    """The rows of a system table."""
+    """Return the rows of a system table as records."""
     table = LISTS[name]
     names = [column.name for column in table.columns]
     return [dict(zip(names, row, strict=True)) for row in table.contents(gateway)]

@@ -1,9 +1,10 @@
-"""Who may look at a node by HTTP: whoever could see the same by SQL.
+"""This module authorizes HTTP requests. A visitor may see what the same user could see through SQL.
 
-Promises: where there are users, a visitor logs in as one of them (HTTP Basic) and needs the right MONITOR; a password
-is taken only where nobody can read along. Where there are none, everybody who reaches the node may look, but not a page
-of another site in the browser of somebody who does: that would come under a name of that site.
-Leaves to others: log-ins that fail often (`duckraft.proxy.log_ins`), what visitors see (`application.py`).
+If the database has users, a visitor logs in with HTTP Basic and needs the MONITOR privilege. Passwords are accepted
+only over HTTPS or loopback. Without users, anyone who reaches the node has access, but foreign host names are rejected
+so that another site cannot use a visitor's browser (DNS rebinding).
+
+`duckraft.proxy.log_ins` throttles failed logins, and `application.py` serves the content.
 """
 
 from __future__ import annotations
@@ -39,7 +40,7 @@ _ASK = {"WWW-Authenticate": 'Basic realm="duckraft", charset="UTF-8"'}
 
 
 class RefusedError(Exception):
-    """A request that is not answered. status: of HTTP. message: for whoever has sent it."""
+    """This error rejects a request with an HTTP `status` and a `message` for the client."""
 
     def __init__(self, status: int, message: str, headers: dict[str, str] | None = None) -> None:
         super().__init__(message)
@@ -50,7 +51,7 @@ class RefusedError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Visitor:
-    """Somebody who may look. user: empty where there are no users. verifier: what the password was checked with."""
+    """A `Visitor` is an admitted client. `user` is empty if there are no users, and `verifier` checked its password."""
 
     user: str
     address: str
@@ -58,7 +59,7 @@ class Visitor:
 
 
 class Visitors:
-    """Made for one server. Safe for threads. host: where it listens."""
+    """This thread-safe class authorizes the visitors of one server, which listens on `host`."""
 
     def __init__(self, server: Server, host: str) -> None:
         self._database = server.database
@@ -69,7 +70,7 @@ class Visitors:
         self._known: BoundedCache[bytes, tuple[float, Visitor]] = BoundedCache(_REMEMBERED)
 
     def admit(self, request: Request) -> Visitor:
-        """Who has sent a request for something that not everybody may see. Raises RefusedError. It may take a while."""
+        """Authenticate and authorize a request for a protected resource. This may block. Raises RefusedError."""
         address = "" if request.client is None else f"{request.client.host}:{request.client.port}"
         if not self._access.has_users:
             self._check_host(request.url.hostname or "")
@@ -90,17 +91,17 @@ class Visitors:
         return visitor
 
     def may_stay(self, visitor: Visitor) -> bool:
-        """Whether somebody who was admitted may still look."""
+        """Return whether an admitted visitor is still authorized."""
         if not visitor.user:
             return not self._access.has_users
         return self._is_same(visitor) and self._access.rules.may(visitor.user, Right.MONITOR)
 
     def may_operate(self, visitor: Visitor) -> bool:
-        """Whether somebody may stop what others do. Who has not logged in may not, though by SQL everybody may then."""
+        """Return whether a visitor may cancel or end sessions. Unlike in SQL, anonymous visitors may not."""
         return bool(visitor.user) and self._access.rules.may(visitor.user, Right.OPERATE)
 
     def run(self, visitor: Visitor, sql: str) -> None:
-        """Run a statement for a visitor, as one of any other client. Raises RefusedError."""
+        """Run a statement in an ordinary session of the visitor's user. Raises RefusedError."""
         if not visitor.user:
             raise RefusedError(403, "This action requires a logged-in user, and the database has no users.")
         try:
@@ -110,11 +111,11 @@ class Visitors:
             raise RefusedError(403 if error.sqlstate == "42501" else 409, error.message) from None
 
     def _is_same(self, visitor: Visitor) -> bool:
-        """Whether the user can still log in, and with the same password."""
+        """Return whether the user can still log in with the same password."""
         return self._access.authenticate_lookup(visitor.user) == visitor.verifier
 
     def _check_host(self, name: str) -> None:
-        """Refuse a name that somebody else may have given to this address."""
+        """Reject a host name that a third party may have pointed at this address."""
         if name.lower() not in (self._host, "localhost") and not _is_number(name):
             raise RefusedError(
                 421,
@@ -122,14 +123,14 @@ class Visitors:
             )
 
     def _logged_in(self, given: str, address: str) -> Visitor:
-        """Who has sent this header. What was right is remembered for a while: browsers send it again and again."""
+        """Authenticate an Authorization header. Successes are cached, since browsers send it with every request."""
         mark = hmac.digest(self._key, given.encode(), hashlib.sha256)
         until, known = self._known.get(mark, (0.0, None))
         if known is not None and until > time.monotonic() and self._is_same(known):
             return Visitor(known.user, address, known.verifier)
         user, password = _user_and_password(given)
         client = Client(user, "http", address)
-        # Before the check: should the password be changed meanwhile, the visitor has to log in again.
+        # Read the verifier before the check, so that a concurrent password change forces a new login.
         verifier = self._access.authenticate_lookup(user)
         try:
             self._log_ins.check_rate(user, address)
@@ -147,7 +148,7 @@ class Visitors:
 
 
 def check_origin(request: Request) -> None:
-    """Raise RefusedError for a request that changes something, unless it comes from a page of this server."""
+    """Raise RefusedError unless a state-changing request comes from this server's own dashboard."""
     origin = request.headers.get("origin", "")
     if urlsplit(origin).netloc != request.headers.get("host") or not origin:
         raise RefusedError(403, "This request is accepted only from the server's own dashboard.")

@@ -1,7 +1,7 @@
-"""Rows as Arrow in the line protocol: each batch is one complete Arrow stream.
+"""This module encodes Arrow rows for the line protocol. Each batch is one complete Arrow stream.
 
-A stream travels in a binary frame or, for a peer that does not know frames, as base64 in a line. Nothing else differs.
-Leaves to others: whether what a client sends can be trusted (`checking.py`).
+A stream travels in a binary frame or, for a peer without frame support, as base64 in a line. `checking.py` validates
+what clients send.
 """
 
 from __future__ import annotations
@@ -19,27 +19,27 @@ from .framing import Frame, frame_header
 from .requests import rows_request
 
 _PIECE_BYTES = 2 << 20
-"""About so many bytes of rows go into one request of a client."""
+"""A client puts about this many bytes of rows into one request."""
 
 
 def told_schema(schema: pa.Schema) -> str:
-    """A schema as the header tells it."""
+    """Encode a schema as base64 for a result header."""
     return b64encode(schema.serialize()).decode()
 
 
 def read_schema(told: str) -> pa.Schema:
-    """What `told_schema` was called on."""
+    """Decode the output of `told_schema`."""
     return pa.ipc.read_schema(pa.py_buffer(b64decode(told)))
 
 
 def batch_reply(batch: pa.RecordBatch, *, frames: bool) -> tuple[bytes, *tuple[Piece, ...]]:
-    """A batch of a result as the pieces of a frame, which share the batch's memory, or as a line."""
+    """Encode a result batch as a line, or as the pieces of a frame, which share the batch's memory."""
     stream = stream_pieces([batch])
     return (frame_header(stream), *stream) if frames else (b'[["%b"]]\n' % b64encode(b"".join(stream)),)
 
 
 def read_batches(reply: bytes | Frame) -> list[pa.RecordBatch]:
-    """The rows of a `batch_reply`; those of a frame stay in its memory. Raises ValueError if it has no Arrow stream."""
+    """Decode a `batch_reply`, without copying a frame. Raises ValueError if it is not an Arrow stream."""
     try:
         return list(unpacked(reply if isinstance(reply, Frame) else b64decode(json.loads(reply)[0][0])))
     except (pa.ArrowException, OSError, LookupError, TypeError) as error:
@@ -47,7 +47,7 @@ def read_batches(reply: bytes | Frame) -> list[pa.RecordBatch]:
 
 
 def rows_requests(rows: pa.RecordBatchReader, max_bytes: int, *, frames: bool) -> Iterator[bytes]:
-    """All rows as requests that go ahead of a statement. Raises ProgrammingError (54000) if one fits into none."""
+    """Yield the requests that upload rows before a statement. Raises ProgrammingError (54000) if a row is too large."""
     is_empty = True
     for batch in rows:
         if not batch.num_rows:

@@ -1,6 +1,6 @@
-"""Arrow that a client sends, looked at before DuckDB reads it: that trusts every offset, length and bit pattern.
+"""This module validates Arrow data from clients, because DuckDB trusts every offset, length and bit pattern.
 
-Promises: what passes has buffers that fit their types, texts in UTF-8, and takes no more memory than it has bytes.
+Accepted data has buffers that match their types and strings in UTF-8, and needs no more memory than its encoded size.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _HEADER, _DICTIONARY_DATA, _COMPRESSION = 2, 1, 3
 
 
 def checked_schema(stream: bytes | memoryview) -> pa.Schema:
-    """The schema of an Arrow stream that is sound. Raises DataError (22P03), NotSupportedError."""
+    """Validate an Arrow stream and return its schema. Raises DataError (22P03) or NotSupportedError."""
     try:
         for message in pa.ipc.MessageReader.open_stream(pa.py_buffer(stream)):
             _check_is_uncompressed(message)
@@ -42,7 +42,7 @@ def checked_schema(stream: bytes | memoryview) -> pa.Schema:
 
 
 def _check_is_uncompressed(message: pa.ipc.Message) -> None:
-    """A few compressed bytes may stand for any number, and pyarrow tells that only by making room for them."""
+    """Reject a compressed message. It could expand to any size, which pyarrow finds out only by allocating it."""
     if message.metadata_version != pa.ipc.MetadataVersion.V5:
         raise NotSupportedError("only Arrow metadata version 5 is supported")
     if message.type not in ("record batch", "dictionary"):
@@ -56,7 +56,7 @@ def _check_is_uncompressed(message: pa.ipc.Message) -> None:
 
 
 def _table_in(flatbuffer: bytes, table: int, field: int) -> int | None:
-    """Where the table begins that a field of another one points to; None if the field is not set."""
+    """Return the offset of the FlatBuffers table that a field points to, or None if the field is not set."""
     vtable = table - struct.unpack_from("<i", flatbuffer, table)[0]
     slot = 4 + 2 * field
     if slot >= struct.unpack_from("<H", flatbuffer, vtable)[0]:
@@ -66,7 +66,7 @@ def _table_in(flatbuffer: bytes, table: int, field: int) -> int | None:
 
 
 def _check_type(field: pa.Field, column: str) -> None:
-    """Refuse the extensions whose bytes DuckDB would take for values of its own without a look."""
+    """Reject the extension types whose bytes DuckDB would use as internal values without validation."""
     kind = field.type
     name = (field.metadata or {}).get(_EXTENSION, b"").decode(errors="replace")
     if isinstance(kind, pa.OpaqueType):
@@ -89,7 +89,7 @@ def _check_values(column: pa.Array) -> None:
     if not kinds.is_time64(column.type):
         column.validate(full=True)
         return
-    # SQL has 24:00:00, which Arrow has not.
+    # SQL allows 24:00:00, but Arrow does not.
     counts = column.view(pa.int64())
     counts.validate(full=True)
     least, most = (one.as_py() or 0 for one in pc.min_max(counts).values())

@@ -1,8 +1,8 @@
-"""A client of the line protocol: encryption, log-in, then its statements, one after the other.
+"""This module serves a line protocol client: TLS, login, and then its statements one at a time.
 
-Promises: requests are answered in the order in which they came, but for pings and cancels, which do not wait; what is
-sent from elsewhere than the worker stands between lines and frames, never inside one.
-Leaves to others: reading lines (`requests.py`), the order of requests (`states.py`), how replies look (`replies.py`).
+Requests are answered in order, except for pings and cancels, which bypass the queue. Output from outside the worker is
+sent between lines and frames, never inside one. `requests.py` parses requests, `states.py` checks their order, and
+`replies.py` encodes replies.
 """
 
 from __future__ import annotations
@@ -49,24 +49,24 @@ if TYPE_CHECKING:
     from .sent_rows import SentRows
 
 MAX_LINE_BYTES = 16 << 20
-"""Of a request. The server's limit for messages counts if it is lower."""
+"""A request has at most this size, or the server's message limit if that is lower."""
 
 DATABASE = "duckraft"
-"""What a client may call the database."""
+"""Clients may use this name for the main database."""
 
 PROBE_S = 1.0
-"""How often a client that sends nothing more, but waits for answers, gets an empty line."""
+"""A client that has closed its sending side but awaits replies gets an empty line at this interval."""
 
 _MAX_LOGIN_LINE_BYTES = 64 << 10
 _CANCEL_AGAIN_S = 0.02
-"""A cancel has no effect while a statement is between two steps: then it is repeated."""
+"""A cancel is repeated at this interval, because it has no effect between two steps of a statement."""
 
 log = logging.getLogger("duckraft.lines")
 
 
 @dataclass(slots=True, eq=False)
 class Job:
-    """Statements that wait or run. is_cancelled: they shall not run, or not to their end."""
+    """A `Job` is a queued or running request. Once `is_cancelled` is set, it must not start or continue."""
 
     request: requests.Statements
     is_cancelled: bool = False
@@ -77,12 +77,12 @@ Message = requests.Request | Job
 
 
 class LinesConnection(Connection[Message]):
-    """One client, from its first byte."""
+    """A `LinesConnection` serves one line protocol client."""
 
     protocol = "lines"
     answers_after_eof = True
     is_trusted = False
-    """Whether the rows that it sends need no checking."""
+    """If true, uploaded rows are not validated."""
 
     def __init__(self, server: Server) -> None:
         super().__init__(server)
@@ -97,26 +97,26 @@ class LinesConnection(Connection[Message]):
         self._exchange: Exchange | None = None
         self._user = ""
         self._identity = ""
-        """That of the role whose password was asked for."""
+        """This is the identity of the role being authenticated."""
         self._jobs: deque[Job] = deque()
         self._jobs_lock = threading.Lock()
         self._sent: SentRows | None = None
-        """The rows that came ahead of a statement."""
+        """These rows were uploaded for the next statement."""
         self._held: Held | None = None
         self._may_hold = False
         self._is_subscribed = False
-        """Whether the statement that runs is a SUBSCRIBE, which a server that stops cannot wait for."""
+        """This is true while a SUBSCRIBE runs, which a shutdown cannot wait for."""
 
     # In the event loop.
 
     def greet(self) -> None:
-        """The client is there."""
+        """Send the greeting to a new client."""
         if self._state is State.OPEN:
             self.logged_in()
         self._write(self._greeting())
 
     def parse(self, data: bytes) -> Iterable[Message]:
-        """The requests that are complete."""
+        """Return the requests that these bytes complete."""
         found = self._reader.feed(data)
         begins = next((index for index, one in enumerate(found) if isinstance(one, requests.StartTls)), None)
         if begins is not None and (begins + 1 < len(found) or not self._reader.splitter.is_at_boundary):
@@ -124,7 +124,7 @@ class LinesConnection(Connection[Message]):
         return [self._enqueued(one) for one in found]
 
     def eof_received(self) -> bool:
-        """The client sends nothing more: its last line may lack the line break."""
+        """Handle the end of the client's input, whose last line may lack its line break."""
         if self._reader.splitter.is_in_frame:
             self._put([Fatal(OperationalError("connection closed inside a frame", sqlstate="08P01"))])
         elif not self._reader.splitter.is_at_boundary:
@@ -133,14 +133,14 @@ class LinesConnection(Connection[Message]):
         return super().eof_received()
 
     def retire(self) -> None:
-        """As always, but a subscription is ended at once."""
+        """Begin a graceful shutdown, but end a running SUBSCRIBE at once."""
         super().retire()
         if self._is_subscribed:
             self.cancel(_stopping())
             self._end(_stopping())
 
     def _probe(self) -> None:
-        """Send an empty line: nobody but the network can tell whether a client that sends no more still reads."""
+        """Send an empty line periodically, since only a write reveals whether a half-closed client is gone."""
         transport = self.transport
         if transport is not None and not transport.is_closing():
             if self._writable:
@@ -148,13 +148,13 @@ class LinesConnection(Connection[Message]):
             self.server.loop.call_later(PROBE_S, self._probe)
 
     def urgent(self, message: Message) -> bool:
-        """What must not wait for statements."""
+        """Handle pings, cancels and `starttls` ahead of the queue, and return whether the message is done."""
         match message:
             case requests.Ping(token) if self._writable:
                 self._write(replies.pong(token))
             case requests.Cancel(identifier, spares):
                 self._cancel_jobs(identifier, interrupts=not (spares and self.in_transaction))
-                return not self._may_hold  # Rows that are held are given up by the worker, in their turn.
+                return not self._may_hold  # The worker discards held rows, in request order.
             case requests.StartTls() if self.can_encrypt and not self.is_busy:
                 self.accept_encryption(replies.starttls())
             case _:
@@ -181,7 +181,7 @@ class LinesConnection(Connection[Message]):
                     self._interrupt(job)
 
     def _interrupt(self, job: Job) -> None:
-        # The job does not end, and the next one does not begin, until it was cancelled.
+        # The lock keeps the job from ending, and the next from starting, until the cancel is delivered.
         with self._jobs_lock:
             if job.is_over or self.lost:
                 return
@@ -190,11 +190,11 @@ class LinesConnection(Connection[Message]):
 
     @property
     def can_encrypt(self) -> bool:
-        """Not while the client logs in, nor behind that."""
+        """Return whether the client may request TLS, which is possible only before login."""
         return self._state in (State.OPEN, State.GUARDED) and super().can_encrypt
 
     async def encrypt(self, begun: bytes = b"") -> bool:
-        """As always. Then the client is greeted again: it may do more than before."""
+        """Upgrade to TLS, and repeat the greeting, because the client now has more options."""
         is_encrypted = await super().encrypt(begun)
         if is_encrypted:
             self._write(self._greeting())
@@ -212,10 +212,10 @@ class LinesConnection(Connection[Message]):
     # In a worker.
 
     def handle(self, message: Message) -> None:
-        """One request. Raises ConnectionLost."""
+        """Handle one request. Raises ConnectionLost."""
         request = message.request if isinstance(message, Job) else message
         if self._state is State.OPEN and self._access.has_users:
-            self._state = State.GUARDED  # Somebody was created meanwhile.
+            self._state = State.GUARDED  # A user has been created since the client connected.
         state = after(self._state, request)
         if state is None:
             self._out_of_order(request)
@@ -248,7 +248,7 @@ class LinesConnection(Connection[Message]):
                 if identifier is not None:
                     self._after_statements()
                 elif self._sent is not None:
-                    self._sent.fail(error)  # It may have been meant to have rows.
+                    self._sent.fail(error)  # The malformed line may have contained rows.
                 self.send(replies.error(identifier, error))
             case requests.Login():
                 self._log_in(message)
@@ -261,21 +261,21 @@ class LinesConnection(Connection[Message]):
         self.flush()
 
     def refuse(self, error: Error) -> None:
-        """The last line that the client gets."""
+        """Send the error that ends the connection."""
         self.send(replies.error(None, error))
 
     def ended(self) -> None:
-        """The connection is over, perhaps before the statement came that its rows were for."""
+        """Discard any uploaded rows whose statement never arrived."""
         self._forget_rows()
         super().ended()
 
     def client(self) -> Client:
-        """For whom the session works."""
+        """Return the identity of the session's client."""
         application = self._login.application if self._login is not None else ""
         return Client(self._user, self.protocol, self.address, application, identity=self._identity)
 
     def initial_settings(self) -> Mapping[str, str]:
-        """What the session begins with."""
+        """Return the user's initial settings, except for `client_encoding`."""
         settings = self.server.settings_of(self._user)
         return {name: value for name, value in settings.items() if name != "client_encoding"}
 
@@ -290,10 +290,10 @@ class LinesConnection(Connection[Message]):
         self.send(replies.error(identifier, error))
         self.flush()
 
-    # Log-in.
+    # Login.
 
     def _log_in(self, login: requests.Login) -> None:
-        """Answer a log-in. Raises ConnectionLost if it fails."""
+        """Handle a login request. Raises ConnectionLost if the login fails."""
         self._login = login
         if self._state is State.OPEN:
             self._welcome(None)
@@ -333,7 +333,7 @@ class LinesConnection(Connection[Message]):
             raise InternalError("received a response without a challenge")
         try:
             if self._login is not None:
-                # Others may have failed while this one waited: many at once are no way to guess faster.
+                # Check again, so that many concurrent exchanges do not allow faster guessing.
                 self.server.log_ins.check_rate(self._login.user, self.address)
             answer = exchange.final(scram.encode())
         except Error as error:
@@ -371,7 +371,7 @@ class LinesConnection(Connection[Message]):
             self._access.record(self.client(), "refused", outcome=error.sqlstate)
         self._leave(error)
 
-    # Rows of the client.
+    # Uploaded rows.
 
     def _tell_undefined(self, request: requests.Undefined) -> None:
         try:
@@ -384,7 +384,7 @@ class LinesConnection(Connection[Message]):
             self._forget_rows()
             return
         if self._sent is None:
-            from .sent_rows import SentRows  # Late: it needs Arrow.
+            from .sent_rows import SentRows  # Imported lazily: it loads Arrow.
 
             self._sent = SentRows(self.served.gateway.scratch.path, is_trusted=self.is_trusted)
         self._sent.add(data)
@@ -395,7 +395,7 @@ class LinesConnection(Connection[Message]):
             sent.close()
 
     def _after_statements(self) -> None:
-        """A request is answered: the rows that came ahead were for it, whatever has become of it."""
+        """Discard the uploaded rows once their request has been answered, whatever its outcome."""
         self._forget_rows()
 
     # Statements.
@@ -456,7 +456,7 @@ class LinesConnection(Connection[Message]):
         self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
 
     def _hold(self, job: Job, held: Held) -> None:
-        """Answer by values, of which the last may wait, and keep the query for a fetch."""
+        """Send a result as values, possibly holding back the later rows, and keep the query for a fetch."""
         result, notices = held.result, self.session.take_notices()
         try:
             self.send(
@@ -515,7 +515,7 @@ class LinesConnection(Connection[Message]):
         return self._send_values(job, result)
 
     def _send_values(self, job: Job, result: Result, *, only_ahead: bool = False) -> int:
-        """Send the rows that are left, or those that go ahead of a fetch. Returns how many."""
+        """Send the remaining rows, or with `only_ahead` just those that precede a fetch. Return their number."""
         encoder = row_encoder(result.columns)
         count = size = 0
         while rows := result.fetchmany(BATCH_ROWS):
@@ -530,7 +530,7 @@ class LinesConnection(Connection[Message]):
         return count
 
     def _send_batches(self, job: Job, result: Result) -> int:
-        from .batches import batch_reply, told_schema  # Late: it needs Arrow.
+        from .batches import batch_reply, told_schema  # Imported lazily: it loads Arrow.
 
         reader, notices = result.fetch_record_batch(), self.session.take_notices()
         schema = told_schema(reader.schema)
@@ -547,7 +547,7 @@ class LinesConnection(Connection[Message]):
     def _fail(self, request: requests.Statements, error: Exception, base: int = 0) -> None:
         if isinstance(error, Error):
             if error.position is not None:
-                error.position += base  # It is counted in the whole text.
+                error.position += base  # Make the position relative to the whole request.
         else:
             if not isinstance(error, RecursionError):
                 log.exception("unexpected error while running a statement")
@@ -557,12 +557,12 @@ class LinesConnection(Connection[Message]):
 
     @property
     def _transaction(self) -> str:
-        """What the client has begun: `none`, `open` or `failed`."""
+        """Return the state of the client's transaction: `none`, `open` or `failed`."""
         return self.session.transaction_state if self.has_session else "none"
 
 
 def wishes_of(request: requests.Statements) -> WantsArrow | None:
-    """How the rows of a request are to leave its session."""
+    """Return the result format that a request asks of its session."""
     if request.casts:
         return lossless
     if request.arrow:
@@ -571,7 +571,7 @@ def wishes_of(request: requests.Statements) -> WantsArrow | None:
 
 
 def _statements(request: requests.Statements) -> tuple[StatementText, ...]:
-    """The statements of a request. Raises ProgrammingError for several with parameters."""
+    """Split a request into statements. Raises ProgrammingError if it has several and also parameters."""
     if request.batch or (";" not in request.sql and request.sql.strip()):
         return (StatementText(request.sql, 0, 1),)
     found = split_script(request.sql).all_statements()
@@ -593,6 +593,6 @@ def _known(count: int) -> int | None:
 
 
 def check_cancelled(job: Job) -> None:
-    """Raise QueryCanceledError if nobody wants a job's rows any more."""
+    """Raise QueryCanceledError if the job has been canceled."""
     if job.is_cancelled:
         raise QueryCanceledError("canceling statement due to user request")

@@ -1,12 +1,13 @@
-"""The framing of the line protocol, in both directions: lines, and binary frames between them.
+"""This module frames the line protocol in both directions, as lines with binary frames between them.
 
     00 41 52 57    the marker; no valid line has a zero byte
     8 bytes        the length of the body, little-endian
     the body       an Arrow IPC stream
 
-Promises: the result does not depend on how the bytes arrive. A line or frame over its limit is refused before it is
-buffered. The body of a frame is written once, into the memory that Arrow reads it from.
-Leaves to others: what lines and frames mean (`requests.py`, `batches.py`), and who may send frames (`connection.py`).
+The result does not depend on how the bytes are chunked. A line or frame over its limit is rejected before it is
+buffered. A frame's body is written once, into the memory that Arrow reads it from.
+
+`requests.py` and `batches.py` interpret the messages, and `connection.py` decides who may send frames.
 """
 
 from __future__ import annotations
@@ -22,47 +23,47 @@ if TYPE_CHECKING:
     from duckraft.engine.storage.rows import Piece
 
 Frame: TypeAlias = memoryview
-"""The body of a frame that was received. A line is `bytes`, without its line feed."""
+"""A received frame is represented by its body. A line is `bytes`, without its line feed."""
 
 MARKER = b"\0ARW"
 _HEADER = struct.Struct("<4sQ")
 _SMALL_BYTES = 64 << 10
 _MAX_FRAME_BYTES = 64 << 30
-"""The limit where lines have none. A greater length is a damaged one."""
+"""This limit applies even if lines are unlimited. A greater length must be corrupt."""
 
 
 def frame_header(body: Sequence[Piece]) -> bytes:
-    """What precedes these pieces in their frame."""
+    """Return the header for a frame whose body consists of these pieces."""
     return _HEADER.pack(MARKER, sum(map(len, body)))
 
 
 class Splitter:
-    """Cuts a stream of bytes into lines and frames. max_bytes: of a line without its line feed, and of a body."""
+    """A `Splitter` cuts a byte stream into lines and frames. `max_bytes` limits a line's content or a frame's body."""
 
     def __init__(self, max_bytes: int = sys.maxsize) -> None:
         self.max_bytes = max_bytes
         self._begun = bytearray()
-        """An incomplete line, or an incomplete header of a frame."""
+        """This buffers an incomplete line or frame header."""
         self._body: Frame | None = None
         self._filled = 0
 
     @property
     def is_at_boundary(self) -> bool:
-        """Whether no line or frame is incomplete."""
+        """Return whether no line or frame is partly received."""
         return not self._begun and self._body is None
 
     @property
     def is_in_frame(self) -> bool:
-        """Whether a frame is incomplete."""
+        """Return whether a frame is partly received."""
         return self._body is not None or self._begun.startswith(MARKER)
 
     @property
     def space(self) -> memoryview | None:
-        """The missing part of an incomplete body. A caller may receive into it and call `filled`, to save a copy."""
+        """Return the unfilled part of a frame's body, or None. To avoid a copy, receive into it and call `filled`."""
         return None if self._body is None else self._body[self._filled :]
 
     def filled(self, count: int) -> list[bytes | Frame]:
-        """So many bytes were written to `space`. Returns the frame if they complete it."""
+        """Record that `count` bytes were written to `space`, and return the frame if it is now complete."""
         self._filled += count
         body = self._body
         if body is None or self._filled < len(body):
@@ -71,7 +72,7 @@ class Splitter:
         return [body]
 
     def feed(self, data: bytes) -> list[bytes | Frame]:
-        """The lines and frames that these bytes complete. Raises OperationalError (54000) for one that is too long."""
+        """Return the lines and frames that these bytes complete. Raises OperationalError (54000) if one is too long."""
         if self._begun and MARKER.startswith(self._begun[: len(MARKER)]):
             data = bytes(self._begun) + data
             self._begun.clear()

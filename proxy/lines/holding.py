@@ -1,9 +1,10 @@
-"""A query whose client learns only later whether it wants values or Arrow, as one of DB-API does.
+"""This module holds a query for a client that decides only later between values and Arrow, as DB-API clients do.
 
-DuckDB must know that before a query starts. So the first rows leave as values at once, which is the end of most
-queries, and only the rest of a long one waits. Arrow takes a second run.
-Promises: that run is used only if it has read what the first one has; else the client gets the values of the first.
-Leaves to others: which queries can be repeated (`engine/dispatch/name_resolution/repeatability.py`).
+DuckDB must know the format before a query starts. The first rows are therefore sent as values at once, which completes
+most queries, and only the rest of a long result is held. Arrow requires a second execution, which is used only if it
+read the same data as the first. Otherwise the client gets the first execution's values.
+
+`engine/dispatch/name_resolution/repeatability.py` decides which queries can be repeated.
 """
 
 from __future__ import annotations
@@ -18,11 +19,11 @@ from duckraft.engine.storage import duck
 from .requests import Id
 
 AHEAD_BYTES = 1 << 20
-"""The rest waits once so much was sent, or `requests.AHEAD_ROWS`."""
+"""The remaining rows are held once this many bytes, or `requests.AHEAD_ROWS` rows, have been sent."""
 
 
 class Held:
-    """The query of the request with this id, of which no row was read yet. since: a moment before it began."""
+    """A `Held` keeps a request's query, whose result starts out unread. `since` marks the state before it began."""
 
     def __init__(self, identifier: Id, session: Session, result: Result, since: Moment) -> None:
         self.id = identifier
@@ -32,20 +33,20 @@ class Held:
         self._again = result.again
 
     def may_wait(self) -> bool:
-        """Whether the rest is to wait for a fetch: that may spare sending it, and no timeout runs out meanwhile."""
+        """Return whether to hold the remaining rows: a rerun may make them unnecessary, and no timeout applies."""
         return self._session.context.timeout_s is None and self._may_repeat()
 
     def as_arrow(self) -> Result | None:
-        """All rows as Arrow, in the place of `result`; None if they might be others. Raises errors.Error."""
+        """Rerun the query as Arrow to replace `result`. Return None if the rows might differ. Raises errors.Error."""
         session = self._session
         if self._again is None or not self._may_repeat():
             return None
-        was_counted, session.is_counted = session.is_counted, False  # It is one statement still.
+        was_counted, session.is_counted = session.is_counted, False  # Both runs count as one statement.
         try:
             second = self._again(())
         except Error:
             if session.in_transaction:
-                raise  # That has failed with it.
+                raise  # The error has aborted the transaction.
             return None
         finally:
             session.is_counted = was_counted
@@ -56,15 +57,17 @@ class Held:
         return None
 
     def zone(self) -> str:
-        """The session's time zone, if Arrow of these columns has it. Raises errors.Error."""
+        """Return the session's time zone if the result's Arrow types need it, or else "". Raises errors.Error."""
         if not any("TIME ZONE" in one.type or "TIMESTAMPTZ" in one.type for one in self.result.columns):
             return ""
-        with self._session.context.connections.reader(None) as connection:  # Rows may wait on the others.
+        # The session's other connections may have pending rows.
+        with self._session.context.connections.reader(None) as connection:
             return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
 
     def _may_repeat(self) -> bool:
         session, result = self._session, self.result
-        # The first run is kept until the second has begun: where it cannot keep its connection, by reading all of it.
+        # The first result must survive until the second run begins. Without its own connection, it would be read in
+        # full.
         if result.streaming and (session.context.has_own_state or session.in_transaction):
             return False
         return not nests_too_deep(result.columns) and is_repeatable(

@@ -1,4 +1,4 @@
-"""What the server of the line protocol sends: one JSON object a line, and rows as arrays between them."""
+"""This module encodes the line protocol's replies: one JSON object per line, with rows as arrays between them."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ SCRAM = "SCRAM-SHA-256"
 def greeting(
     *, needs_login: bool, can_encrypt: bool, is_encrypted: bool, takes_password: bool, max_line_bytes: int
 ) -> bytes:
-    """The first line, and the first after encryption has begun.
+    """Encode the greeting, which is sent on connecting and again after the TLS handshake.
 
-    can_encrypt: `starttls` is understood. takes_password: the password itself may be sent, since nobody can read it.
-    max_line_bytes: of a request, once somebody has logged in.
+    `can_encrypt` offers `starttls`, and `takes_password` offers cleartext passwords on a private connection.
+    `max_line_bytes` is the request size limit after login.
     """
     mechanisms = [SCRAM, "password"] if takes_password else [SCRAM]
     return _line(
@@ -42,17 +42,17 @@ def greeting(
 
 
 def starttls() -> bytes:
-    """The client may begin to encrypt."""
+    """Encode the reply that lets the client start the TLS handshake."""
     return _line({"starttls": True})
 
 
 def challenge(scram: str) -> bytes:
-    """The server's first message of SCRAM-SHA-256."""
+    """Encode the server's first SCRAM-SHA-256 message."""
     return _line({"challenge": scram})
 
 
 def welcome(user: str, scram: str | None = None) -> bytes:
-    """The client is in. scram: the server's last message, by which the client knows that the server knows it."""
+    """Encode the reply to a successful login. `scram` is the final SCRAM message, which authenticates the server."""
     told: dict[str, Any] = {"user": user}
     if scram is not None:
         told["scram"] = scram
@@ -60,12 +60,12 @@ def welcome(user: str, scram: str | None = None) -> bytes:
 
 
 def pong(token: Any) -> bytes:
-    """The answer to a ping."""
+    """Encode the reply to a ping."""
     return _line({"pong": token})
 
 
 def undefined(identifier: Id, names: Sequence[str]) -> bytes:
-    """Those of the names that were asked about which no table or view has."""
+    """Encode the reply that lists the requested names which match no table or view."""
     return f'{{{_id(identifier)}"undefined":{_dump(names)}}}\n'.encode()
 
 
@@ -81,10 +81,11 @@ def header(
     again: bool = False,
     zone: str = "",
 ) -> bytes:
-    """What stands before rows. rowcount: as results have it, −1 if it is not known yet. plan: of an EXPLAIN.
+    """Encode the header that precedes a result's rows.
 
-    schema: of rows that come as Arrow. again: whether a fetch may ask for them as Arrow. zone: the session's,
-    for a client that makes Arrow of values.
+    `rowcount` is −1 if it is not known yet. `plan` is set for EXPLAIN, and `schema` for Arrow rows. `again` means that
+    a fetch may request the rows as Arrow. `zone` is the session's time zone, for a client that converts values to
+    Arrow.
     """
     more = ("" if plan is None else f',"plan":{_dump(plan)}') + _notices(notices)
     more += f',"schema":"{schema}"' if schema else ""
@@ -105,10 +106,10 @@ def end(
     *,
     held: bool = False,
 ) -> bytes:
-    """What stands behind the rows of a statement, or for a statement without rows.
+    """Encode the reply that ends a statement, after its rows if it has any.
 
-    rows: sent or changed; None if that is not a number. transaction: `none`, `open` or `failed`. more: further
-    statements of this request follow. held: further rows wait for a fetch.
+    `rows` counts the rows sent or changed, or is None. `transaction` is `none`, `open` or `failed`. `more` means that
+    the request has further statements, and `held` that further rows await a fetch.
     """
     counted = "" if rows is None else f',"rows":{rows}'
     tail = _notices(notices) + (',"more":true' if more else "") + (',"held":true' if held else "")
@@ -117,7 +118,7 @@ def end(
 
 
 def error(identifier: Id, failure: Error, transaction: str | None = None) -> bytes:
-    """A request has failed; what of it was not done will not be. transaction: None if there is no session."""
+    """Encode the error that ends a request and skips its remainder. `transaction` is None without a session."""
     told: dict[str, Any] = {
         "sqlstate": failure.sqlstate,
         "message": failure.message,
@@ -129,7 +130,7 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
         "violated": None if failure.violated is None else _given(failure.violated),
     }
     told = {name: value for name, value in told.items() if value is not None}
-    # Clients know those of `errors` alone, and would take another for the most general one.
+    # Clients know only the classes in `errors`, and would treat any other as the most general one.
     known = next(kind for kind in type(failure).__mro__ if kind.__module__ == Error.__module__)
     told |= {"class": known.__name__, "retryable": failure.retryable}
     told["outcome_known"] = failure.outcome_known
@@ -139,7 +140,7 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
 
 
 def _notices(notices: Sequence[Notice]) -> str:
-    """The key that tells them, if there are any."""
+    """Return the JSON member for the notices, or "" if there are none."""
     if not notices:
         return ""
     told = [_given(notice) for notice in notices]
@@ -147,7 +148,7 @@ def _notices(notices: Sequence[Notice]) -> str:
 
 
 def _given(told: Notice | Violated) -> dict[str, Any]:
-    """What a value tells, without what it does not say."""
+    """Return the fields of a dataclass that are not None."""
     return {name: value for name, value in asdict(told).items() if value is not None}
 
 

@@ -1,10 +1,10 @@
-"""What a client of the line protocol sends: bytes in, requests out.
+"""This module parses the bytes from a line protocol client into requests.
 
-Promises: a line that is no request is given as `Malformed`, in its place among the others, so that what stands before
-and behind it is answered. What a browser sends is not taken for SQL: any page that somebody looks at could use a server
-on the same machine by it.
-Leaves to others: where lines and frames end (`framing.py`), when which request is taken (`states.py`), what it does
-(`connection.py`).
+An invalid line becomes a `Malformed` request in its position, so the requests before and after it are still answered.
+HTTP is rejected instead of being run as SQL, because any web page could otherwise use a server on the browser's
+machine.
+
+`framing.py` splits lines and frames, `states.py` decides when a request is allowed, and `connection.py` executes it.
 """
 
 from __future__ import annotations
@@ -26,30 +26,31 @@ if TYPE_CHECKING:
     from duckraft.engine.storage.rows import Piece
 
 Id: TypeAlias = str | int | None
-"""How a client calls a request; None if it does not."""
+"""A client may give a request an ID. None means that it has none."""
 
 VERSION = 1
-"""Of the protocol."""
+"""This is the protocol version."""
 
 MAX_ID_CHARACTERS = 256
 MAX_ROWS_PER_LINE = 2048
 
 _ROWS_START, _ROWS_END = b'{"rows":"', b'"}'
 PLAIN, LOSSLESS = "plain", "lossless"
-"""Arrow with the types that all its readers know, and with those by which one DuckDB tells another every value."""
+"""Plain Arrow uses types that every reader knows. Lossless Arrow preserves every value between DuckDB instances."""
 
 _HTTP = re.compile(rb"[A-Z]+ \S+ HTTP/1\.[01]\s*")
 
 
 @dataclass(frozen=True, slots=True)
 class Statements:
-    """Run these. sql: any number of statements; one if there are parameters.
+    """This request runs `sql`, which may have several statements unless there are parameters.
 
-    exact: whether moments and intervals come as the texts that DuckDB prints. arrow: PLAIN or LOSSLESS if rows
-    are to come as Arrow. exchange: which rows of other nodes it reads, or how its own are offered to them.
-    casts: whether that Arrow is for a node's client that is no DuckDB, see `engine/gateway/results/lossless.py`. hold:
-    whether rows may wait for a Fetch. frames: whether Arrow is sent in binary frames instead of base64.
-    batch: the requests of another node, which run in place of `sql`.
+    - `exact` sends timestamps and intervals as DuckDB's text.
+    - `arrow` is PLAIN or LOSSLESS to get rows as Arrow, and `frames` selects binary frames instead of base64.
+    - `exchange` describes the rows that it reads from other nodes, or how its own rows are offered to them.
+    - `casts` means that the Arrow is for a node's non-DuckDB client (see `engine/gateway/results/lossless.py`).
+    - `hold` lets rows wait for a `Fetch`.
+    - `batch` has another node's requests, which run instead of `sql`.
     """
 
     id: Id
@@ -66,17 +67,17 @@ class Statements:
 
 
 AHEAD_ROWS = 16_384
-"""At most so many rows come ahead of those that wait for a fetch."""
+"""At most this many rows are sent before the rest is held for a fetch."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fetch(Statements):
-    """Send the rows that are held for the request with this id, or all as Arrow. It has no `sql` of its own."""
+    """This request fetches the held rows of request `id`, or all its rows as Arrow. Its `sql` is empty."""
 
 
 @dataclass(frozen=True, slots=True)
 class Undefined:
-    """Tell which of these names no table or view has."""
+    """This request asks which of the names match no table or view."""
 
     id: Id
     names: list[str]
@@ -84,7 +85,7 @@ class Undefined:
 
 @dataclass(frozen=True, slots=True)
 class Cancel:
-    """Stop what has this id; whatever runs now if that is None. spares: an open transaction must not fail by it."""
+    """This request cancels request `id`, or the running one for None. With `spares`, an open transaction survives."""
 
     id: Id
     spares: bool = False
@@ -92,19 +93,19 @@ class Cancel:
 
 @dataclass(frozen=True, slots=True)
 class Ping:
-    """Say that you are there. token: to be sent back."""
+    """This request asks the server to echo `token`."""
 
     token: Any
 
 
 @dataclass(frozen=True, slots=True)
 class StartTls:
-    """Encrypt what follows."""
+    """This request upgrades the connection to TLS."""
 
 
 @dataclass(frozen=True, slots=True)
 class Login:
-    """Say who you are. password: only for a line that nobody reads. scram: the first message of SCRAM-SHA-256."""
+    """This request logs in, with the first SCRAM-SHA-256 message or, on a private connection, a `password`."""
 
     user: str
     database: str = ""
@@ -115,14 +116,14 @@ class Login:
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """The client's last message of SCRAM-SHA-256."""
+    """This request carries the client's final SCRAM-SHA-256 message."""
 
     scram: str
 
 
 @dataclass(frozen=True, slots=True)
 class Malformed:
-    """A line that is none of these. error: why. id: its id, if it has one."""
+    """A `Malformed` stands for an invalid line, with its error and its ID if it has one."""
 
     error: Error
     id: Id = None
@@ -130,9 +131,9 @@ class Malformed:
 
 @dataclass(frozen=True, slots=True)
 class Rows:
-    """Rows for a statement that is still to come.
+    """This request uploads rows for the next statement.
 
-    data: an Arrow stream, as the body of a frame or as the base64 text of a line; empty to forget the rows so far.
+    `data` is an Arrow stream, as a frame's body or as base64. Empty data discards the rows uploaded so far.
     """
 
     data: bytes | Frame
@@ -142,16 +143,16 @@ Request: TypeAlias = Statements | Rows | Undefined | Cancel | Ping | StartTls | 
 
 
 class Reader:
-    """Reads the requests in a stream of bytes. max_line_bytes: of frames too. read: what a line is."""
+    """A `Reader` turns a byte stream into requests. `max_line_bytes` also limits frames, and `read` parses a line."""
 
     def __init__(self, max_line_bytes: int, read: Callable[[bytes], Request | None] | None = None) -> None:
         self.splitter = Splitter(max_line_bytes)
         self._read = read or read_line
 
     def feed(self, data: bytes) -> list[Request]:
-        """The requests that are complete with these bytes.
+        """Return the requests that these bytes complete.
 
-        Raises OperationalError for what ends the connection: a line or frame that is too long (54000), or HTTP (08P01).
+        Raises OperationalError, which ends the connection, for an oversized line or frame (54000) and for HTTP (08P01).
         """
         return [request for one in self.splitter.feed(data) if (request := self._request(one)) is not None]
 
@@ -168,18 +169,18 @@ class Reader:
 
 
 def rows_request(stream: Sequence[Piece], *, frames: bool) -> bytes:
-    """An Arrow stream that goes ahead of a statement, as a frame or a line. An empty one takes back those before it."""
+    """Encode an Arrow stream as an upload, in a frame or a line. An empty stream discards the earlier uploads."""
     if frames:
         return b"".join((frame_header(stream), *stream))
     return b"%b%b%b\n" % (_ROWS_START, b64encode(b"".join(stream)), _ROWS_END)
 
 
 def read_line(line: bytes) -> Request | None:
-    """The request in one line; None in one that is blank."""
+    """Parse one line into a request. Return None if it is blank."""
     if line.startswith(_ROWS_START) and line.endswith(_ROWS_END):
         data = line[len(_ROWS_START) : -len(_ROWS_END)]
         if b'"' not in data and b"\\" not in data:
-            return Rows(data)  # They are long, and need no parser.
+            return Rows(data)  # These lines are long, and need no JSON parser.
     try:
         text = line.decode().strip()
     except UnicodeDecodeError as error:
@@ -195,7 +196,7 @@ def read_line(line: bytes) -> Request | None:
         if "\\u" in text:
             json.dumps(
                 fields, ensure_ascii=False
-            ).encode()  # Escapes may spell half a surrogate, which is no text.
+            ).encode()  # Escapes may encode an unpaired surrogate.
     except RecursionError:
         return Malformed(_protocol_error("JSON is nested too deeply"))
     except UnicodeEncodeError:
@@ -282,7 +283,7 @@ def _flag(fields: dict[str, Any], name: str) -> bool:
 def _arrow(fields: dict[str, Any]) -> str:
     arrow = fields.get("arrow", "")
     if arrow is True:
-        return LOSSLESS  # So nodes ask each other, those of earlier versions too.
+        return LOSSLESS  # Nodes use this form, including those of earlier versions.
     if arrow not in ("", PLAIN, LOSSLESS):
         raise _protocol_error(f'"arrow" must be "{PLAIN}" or "{LOSSLESS}"')
     return str(arrow)
@@ -290,7 +291,8 @@ def _arrow(fields: dict[str, Any]) -> str:
 
 def _rows(fields: dict[str, Any]) -> Rows:
     rows = fields["rows"]
-    return Rows(rows.encode() if isinstance(rows, str) else b"?")  # Their statement hears what is wrong.
+    # Invalid data is reported to the statement that reads the rows.
+    return Rows(rows.encode() if isinstance(rows, str) else b"?")
 
 
 def _undefined(fields: dict[str, Any]) -> Undefined:
@@ -365,4 +367,4 @@ _FOR_ARROW: dict[str, Callable[[dict[str, Any]], Request]] = {
     "undefined": _undefined,
     "fetch": _fetch,
 }
-"""Beside one of the others these keys mean nothing, as to servers of earlier versions."""
+"""These keys are ignored if a key of `_READERS` is present, as they are by servers of earlier versions."""

@@ -1,8 +1,8 @@
-"""Rows in JSON, by the types of their columns.
+"""This module encodes and decodes rows as JSON, according to their column types.
 
-Promises: what `RowEncoder` writes, `RowDecoder` reads as values equal to those that the embedded database gives. How a
-type is written depends on the type alone, but for integers and floating point numbers that JSON numbers cannot have.
-Leaves to others: the lines around rows (`replies.py`).
+`RowDecoder` turns the output of `RowEncoder` into values equal to those of the embedded database. The encoding depends
+only on the type, except for integers and floats that JSON numbers cannot represent. `replies.py` encodes the lines
+around the rows.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ from duckraft.engine.types import Column, Row
 from . import values
 
 Convert = Callable[[Any], Any]
-"""Makes of a value that is not NULL another one."""
+"""A converter maps one non-NULL value to another representation."""
 
 _NANOSECONDS = re.compile(r"\.\d{7}")
 _REMEMBERED_CHARACTERS = 10_000
 _LONG_LINE_BYTES = 32 << 10
-"""From here on it pays to load msgspec, which reads rows in a third of the time."""
+"""From this line length on, it pays to import msgspec, which decodes rows in a third of the time."""
 _PLAIN_SCALE = 6
-"""With more digits behind the point Python may write a decimal with an exponent."""
+"""At a greater scale, Python may format a decimal with an exponent."""
 
 _SMALL = frozenset({"TINYINT", "SMALLINT", "INTEGER", "UTINYINT", "USMALLINT", "UINTEGER"})
 _WIDE = frozenset({"BIGINT", "UBIGINT", "HUGEINT", "UHUGEINT"})
@@ -51,9 +51,9 @@ _TIMESTAMPS = frozenset(
 _ZONED = frozenset({"TIME WITH TIME ZONE", "TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"})
 _BINARY = frozenset({"BLOB", "GEOMETRY"})
 _WRITTEN_RIGHTLY = (_AS_THEY_ARE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
-"""Their values look as the protocol says when msgspec writes them. For the offset 0 it would write `Z`."""
+"""msgspec encodes these types as the protocol requires. For zoned types, it would write offset 0 as `Z`."""
 _NESTED = frozenset({"LIST", "ARRAY", "STRUCT", "TUPLE", "MAP", "VARIANT"})
-"""As keys of a MAP they make Python's value of it a dict of two lists, since a dict cannot have them as keys."""
+"""A MAP with keys of these types is a dict of two lists in Python, because such keys are not hashable."""
 
 _READ_AS: dict[str, type] = {
     **dict.fromkeys(_WIDE, int),
@@ -63,7 +63,7 @@ _READ_AS: dict[str, type] = {
     "DATE": date,
     "UUID": UUID,
 }
-"""What msgspec makes as `_reader` does, or refuses. Of times it would round the nanoseconds."""
+"""msgspec decodes these types exactly like `_reader`, or fails. It would round the nanoseconds of times."""
 
 _SCALARS = (
     _AS_THEY_ARE
@@ -78,10 +78,10 @@ _SCALARS = (
 
 
 class RowEncoder:
-    """Writes rows of these columns."""
+    """A `RowEncoder` encodes rows with the given columns as JSON."""
 
     def __init__(self, columns: Sequence[Column]) -> None:
-        from msgspec.json import Encoder  # Late: clients have no use for it.
+        from msgspec.json import Encoder  # Imported lazily: clients do not need it.
 
         types = [parse_type(column.type) for column in columns]
         self._json = Encoder()
@@ -94,7 +94,7 @@ class RowEncoder:
         self._floating = [index for index, one in enumerate(types) if one.name in _FLOATING]
 
     def lines(self, rows: Sequence[Row], rows_per_line: int = 1) -> bytes:
-        """These rows: one a line, or arrays of up to so many."""
+        """Encode rows as lines, each with one row or an array of up to `rows_per_line` rows."""
         converts = [
             *self._convert,
             *((index, values.integer) for index in self._wide if not _are_safe(rows, index)),
@@ -108,7 +108,7 @@ class RowEncoder:
 
 
 class RowDecoder:
-    """Reads rows of these columns."""
+    """A `RowDecoder` decodes JSON rows with the given columns."""
 
     def __init__(self, columns: Sequence[Column]) -> None:
         self._types = [parse_type(column.type) for column in columns]
@@ -116,11 +116,12 @@ class RowDecoder:
         self._convert = [(index, reader) for index, reader in readers if reader is not None]
 
     def line(self, line: bytes) -> list[Row]:
-        """The rows of a line that is an array of them. Raises ValueError if it is none."""
+        """Decode a line that holds an array of rows. Raises ValueError if it does not."""
         if len(line) >= _LONG_LINE_BYTES:
             from msgspec import DecodeError
 
-            with suppress(DecodeError):  # A text in the place of a number, or a date that Python has not.
+            # This fails for a number sent as a string, or a date outside Python's range.
+            with suppress(DecodeError):
                 rows = self._typed(line)
                 rest = [one for one in self._convert if self._types[one[0]].name not in _READ_AS]
                 return _converted(rows, rest) if rest else rows
@@ -134,12 +135,12 @@ class RowDecoder:
         return Decoder(GenericAlias(list, GenericAlias(tuple, row))).decode
 
     def rows(self, lines: Iterable[list[Any]]) -> list[Row]:
-        """The rows of these arrays."""
+        """Convert parsed JSON arrays to rows."""
         return _converted(lines, self._convert) if self._convert else list(map(tuple, lines))
 
 
 def _converted(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int, Convert]]) -> list[Row]:
-    """The rows with other values in some columns."""
+    """Return the rows with a converter applied to the non-NULL values of some columns."""
     columns: list[Iterable[Any]] = list(zip(*rows, strict=True))
     if columns:
         for index, convert in converts:
@@ -148,27 +149,27 @@ def _converted(rows: Iterable[Sequence[Any]], converts: Iterable[tuple[int, Conv
 
 
 def _are_safe(rows: Sequence[Row], index: int) -> bool:
-    """Whether the integers of a column can all be JSON's numbers."""
+    """Return whether all integers of a column are exact as JSON numbers."""
     return max(map(abs, filter(None, map(itemgetter(index), rows))), default=0) <= values.SAFE_INTEGER
 
 
 def _are_finite(rows: Sequence[Row], index: int) -> bool:
-    """The same for floating point numbers: JSON has no NaN and no infinity."""
+    """Return whether all floats of a column are finite, since JSON has no NaN or infinity."""
     return all(map(isfinite, filter(None, map(itemgetter(index), rows))))
 
 
 def row_encoder(columns: tuple[Column, ...]) -> RowEncoder:
-    """What writes rows of these columns."""
+    """Return an encoder for these columns, from a cache if possible."""
     return _remembered_encoder(columns) if are_short(columns) else RowEncoder(columns)
 
 
 def row_decoder(columns: tuple[Column, ...]) -> RowDecoder:
-    """What reads rows of these columns."""
+    """Return a decoder for these columns, from a cache if possible."""
     return _remembered_decoder(columns) if are_short(columns) else RowDecoder(columns)
 
 
 def are_short(columns: tuple[Column, ...]) -> bool:
-    """Whether something may be remembered for them: names and types can have megabytes."""
+    """Return whether the columns are small enough to be a cache key. Names and types can take megabytes."""
     return sum(len(column.name) + len(column.type) for column in columns) <= _REMEMBERED_CHARACTERS
 
 
@@ -183,7 +184,7 @@ def _remembered_decoder(columns: tuple[Column, ...]) -> RowDecoder:
 
 
 def _writer(kind: Type) -> Convert | None:
-    """What makes JSON's value of one of this type; None if it can be written as it is."""
+    """Return the converter from a type's Python values to JSON, or None if none is needed."""
     name, parts = kind.name, kind.parts
     if name in _WRITTEN_RIGHTLY or (
         name == "DECIMAL" and kind.numbers[1:] and kind.numbers[1] <= _PLAIN_SCALE
@@ -233,7 +234,7 @@ def _write_map(key: Convert | None, item: Convert | None, is_nested: bool, value
 
 
 def _reader(kind: Type) -> Convert | None:
-    """What makes Python's value of JSON's; None if it is the same."""
+    """Return the converter from JSON to a type's Python values, or None if none is needed."""
     name, parts = kind.name, kind.parts
     if name in _AS_THEY_ARE:
         return None
@@ -270,7 +271,7 @@ def _reader(kind: Type) -> Convert | None:
 
 
 def _read_moment(read: Callable[[str], Any], text: str) -> Any:
-    """Python's value, or the text as it is if Python has none, such as for the year 10000 or nanoseconds."""
+    """Parse a temporal value, or return its text if Python cannot represent it (year 10000, nanoseconds)."""
     if _NANOSECONDS.search(text):
         return text
     try:
@@ -290,10 +291,10 @@ def _read_map(key: Convert | None, item: Convert | None, is_nested: bool, value:
 
 
 def read_described(value: Any) -> Any:
-    """The Python value of one that says itself what it is. Raises DataError or ProgrammingError for what is none.
+    """Decode a self-describing JSON value. Raises DataError or ProgrammingError if it is invalid.
 
-    A `type` is the name of any type of DuckDB, and the value is written as in a row. `STRUCT`, `TUPLE`, `LIST` and
-    `MAP` may stand without their parts: those then say themselves what they are.
+    `type` is any DuckDB type name, and the value is encoded as in a row. `STRUCT`, `TUPLE`, `LIST` and `MAP` may omit
+    their element types, in which case the elements are self-describing.
     """
     if isinstance(value, list):
         return [read_described(one) for one in value]
@@ -337,7 +338,7 @@ def _read_open(kind: Type, value: Any) -> Any:
 
 
 def _read_strictly(kind: Type, value: Any) -> Any:
-    """A value from outside: of the form and in the range of its type. Raises what conversions of Python raise."""
+    """Decode an untrusted value, checking its format and range. Raises the errors of Python's conversions."""
     name, parts = kind.name, kind.parts
     if value is None:
         return None

@@ -1,7 +1,6 @@
-"""Rows that come ahead of the statement that reads them.
+"""This module buffers the rows that a client uploads ahead of the statement that reads them.
 
-Promises: a few megabytes are in memory, the rest in a file without a name. The statement gets all rows or an error,
-never a part.
+A few megabytes stay in memory, and more go to an unnamed file. The statement gets either all rows or an error.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _FAILED = "cannot store the uploaded rows"
 
 
 class SentRows:
-    """Until `close`. directory: for the file. is_trusted: whether another node sends them, not a client."""
+    """This buffer spills to `directory`, and lasts until `close`. `is_trusted` skips validation for another node."""
 
     def __init__(self, directory: Path, *, is_trusted: bool) -> None:
         self._is_trusted = is_trusted
@@ -34,7 +33,7 @@ class SentRows:
         self._failure: Error | None = None
 
     def add(self, data: bytes | Frame) -> None:
-        """Keep an Arrow stream: the body of a frame, or base64. What is wrong with it is raised by `reader`."""
+        """Append an Arrow stream, given as a frame's body or base64. Errors are deferred until `reader`."""
         if self._failure is not None:
             return
         try:
@@ -47,25 +46,25 @@ class SentRows:
             self.fail(error)
 
     def fail(self, error: Error) -> None:
-        """Some rows are missing, for this reason."""
+        """Mark the upload as incomplete, so that `reader` raises this error."""
         self._failure = self._failure or error
         self.close()
 
     def reader(self) -> pa.RecordBatchReader:
-        """All rows, from the first. Raises errors.Error, and so does reading."""
+        """Return a reader over all rows. Both this call and reading may raise errors.Error."""
         if self._failure is not None:
             raise self._failure
         return pa.RecordBatchReader.from_batches(self._schema, self._batches())
 
     def close(self) -> None:
-        """Give them up. Closing twice is fine."""
+        """Discard the rows. This is idempotent."""
         self._file.close()
 
     def _keep(self, stream: bytes | Frame) -> None:
         if self._is_trusted:
             schema = _schema_of(stream)
         else:
-            from .checking import checked_schema  # Late: Arrow's compute functions take 0.2 s to import.
+            from .checking import checked_schema  # Imported lazily: Arrow's compute functions take 0.2 s.
 
             schema = checked_schema(stream)
         if self._schema is None:
@@ -85,7 +84,7 @@ class SentRows:
 
 
 def _schema_of(stream: bytes | Frame) -> pa.Schema:
-    """The schema of a stream from another node, whose values need no check. Raises DataError (22P03)."""
+    """Return the schema of another node's stream, without validating its values. Raises DataError (22P03)."""
     try:
         return pa.ipc.open_stream(pa.py_buffer(stream)).schema
     except (pa.ArrowException, OSError) as error:

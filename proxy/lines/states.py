@@ -1,6 +1,6 @@
-"""Which requests of the line protocol are taken when, as a table.
+"""This module defines the line protocol's connection states, and which requests each allows.
 
-A connection begins OPEN where nobody must log in, and GUARDED where somebody must.
+A connection starts as GUARDED if a login is required, and as OPEN otherwise.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from . import requests
 
 
 class State(Enum):
-    """Where a connection stands."""
+    """A `State` is the login state of a connection."""
 
     OPEN = "nobody must log in, and nothing was run yet"
     GUARDED = "somebody must log in"
@@ -29,19 +29,22 @@ TRANSITIONS: dict[tuple[State, type], State] = {
     (State.OPEN, requests.Rows): State.READY,
     (State.OPEN, requests.Undefined): State.READY,
     (State.GUARDED, requests.StartTls): State.GUARDED,
-    (State.GUARDED, requests.Login): State.CHALLENGED,  # READY at once if the password itself is sent.
+    (State.GUARDED, requests.Login): State.CHALLENGED,  # A cleartext password leads directly to READY.
     (State.CHALLENGED, requests.Response): State.READY,
     (State.READY, requests.Statements): State.READY,
     (State.READY, requests.Fetch): State.READY,
     (State.READY, requests.Rows): State.READY,
     (State.READY, requests.Undefined): State.READY,
 }
-"""What is taken in which state, and the state behind it. Pings, cancels and malformed lines are taken in each, and
-change nothing. Anything else ends a connection that is not READY."""
+"""This maps each allowed (state, request type) pair to the next state.
+
+Pings, cancels and malformed lines are allowed in every state, and do not change it. Any other request ends a connection
+that still has to log in.
+"""
 
 
 def after(state: State, request: requests.Request) -> State | None:
-    """The state behind a request; None if it is not taken."""
+    """Return the state after a request, or None if the request is not allowed."""
     if isinstance(request, requests.Ping | requests.Cancel | requests.Malformed):
         return state
     return TRANSITIONS.get((state, type(request)))

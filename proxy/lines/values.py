@@ -1,8 +1,7 @@
-"""Single values in JSON: scalars of each type, and values that say themselves what they are.
+"""This module encodes single values as JSON: scalars of a known type, and self-describing values.
 
-Promises: a value that is written and read again is equal to what it was and of the same Python type. No number is
-written that a client with 64-bit floating point numbers would read as another one.
-Leaves to others: which column has which type (`rows.py`).
+A decoded value equals the original and has the same Python type. No number is written that a client with 64-bit floats
+would misread. `rows.py` chooses the encoding for each column.
 """
 
 from __future__ import annotations
@@ -21,7 +20,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.types import Parameters
 
 SAFE_INTEGER = (1 << 53) - 1
-"""Up to here, and down to its negative, a JSON number is exact for every client."""
+"""Every client reads a JSON integer up to this magnitude exactly."""
 
 _INTERVAL = re.compile(
     r"([+-]?)P(?=.)(?:(\d{1,9})D)?(?:T(?=.)(?:(\d{1,12})H)?(?:(\d{1,12})M)?(?:(\d{1,12})(?:\.(\d{1,6}))?S)?)?",
@@ -38,41 +37,41 @@ INTEGER_BITS = {
     "UTINYINT": (8, False), "USMALLINT": (16, False), "UINTEGER": (32, False), "UBIGINT": (64, False),
     "UHUGEINT": (128, False),
 }  # fmt: skip
-"""The integer types: how many bits, and whether one is a sign."""
+"""This maps each integer type to its number of bits and whether it is signed."""
 
 
 def integer(value: int) -> int | str:
-    """A number as long as every client reads it exactly, a text of digits beyond."""
+    """Encode an integer as a number if every client reads it exactly, and as a string otherwise."""
     return value if -SAFE_INTEGER <= value <= SAFE_INTEGER else str(value)
 
 
 def double(value: float) -> float | str:
-    """A number, or `NaN`, `Infinity`, `-Infinity`."""
+    """Encode a float as a number, or as the string `NaN`, `Infinity` or `-Infinity`."""
     if isfinite(value):
         return value
     return "NaN" if value != value else "Infinity" if value > 0 else "-Infinity"
 
 
 def decimal(value: Decimal) -> str:
-    """All digits, never an exponent."""
+    """Format a decimal with all its digits and no exponent."""
     text = str(value)
     return format(value, "f") if "E" in text else text
 
 
 def blob(value: bytes) -> str:
-    """Base64 with padding (RFC 4648, section 4)."""
+    """Encode bytes as padded base64 (RFC 4648, section 4)."""
     return b64encode(value).decode()
 
 
 def moment(value: date | time | str) -> str:
-    """ISO 8601. A text is what DuckDB gives for a moment that Python cannot have, and stays as it is."""
+    """Format a date, time or timestamp as ISO 8601. DuckDB's text for an unrepresentable value passes through."""
     return value if isinstance(value, str) else value.isoformat()
 
 
 def interval(value: timedelta | str) -> str:
-    """ISO 8601 in days and parts of a day, such as `P3DT4H5M6.789S`; a negative one begins with `-`.
+    """Format an interval as ISO 8601, such as `P3DT4H5M6.789S`, with a leading `-` if it is negative.
 
-    A text is what DuckDB prints, for a client that asked for it, and stays as it is.
+    A string is DuckDB's own text, for a client that requested it, and passes through.
     """
     if isinstance(value, str):
         return value
@@ -90,7 +89,7 @@ def interval(value: timedelta | str) -> str:
 
 
 def read_interval(text: str) -> timedelta:
-    """The interval that `interval` wrote. Raises ValueError."""
+    """Parse the output of `interval`. Raises ValueError."""
     found = _INTERVAL.fullmatch(text)
     if found is None:
         raise ValueError("expected an interval such as P3DT4H5M6.789S")
@@ -101,21 +100,21 @@ def read_interval(text: str) -> timedelta:
 
 
 def read_date(text: str) -> date:
-    """`YYYY-MM-DD`. Raises ValueError."""
+    """Parse `YYYY-MM-DD`. Raises ValueError."""
     if len(text) != 10 or text[4] != "-":
         raise ValueError("expected a date such as 2026-01-31, with a year from 1 to 9999")
     return date.fromisoformat(text)
 
 
 def read_time(text: str) -> time:
-    """`HH:MM:SS`, with a fraction and an offset if there are such. Raises ValueError."""
+    """Parse `HH:MM:SS` with an optional fraction and offset. Raises ValueError."""
     if text[2:3] != ":" or text.startswith("24"):
         raise ValueError("expected a time such as 23:59:59.999999")
     return time.fromisoformat(text)
 
 
 def read_timestamp(text: str) -> datetime:
-    """`YYYY-MM-DDTHH:MM:SS`, with a fraction and an offset if there are such. Raises ValueError."""
+    """Parse `YYYY-MM-DDTHH:MM:SS` with an optional fraction and offset. Raises ValueError."""
     if (
         len(text) < 10
         or text[4] != "-"
@@ -130,12 +129,12 @@ def read_timestamp(text: str) -> datetime:
 
 
 def read_blob(text: str) -> bytes:
-    """Base64 with padding. Raises ValueError."""
+    """Decode padded base64. Raises ValueError."""
     return b64decode(text, validate=True)
 
 
 def described_parameters(parameters: Parameters) -> Any:
-    """Return the parameters of a statement, each as `described` does."""
+    """Encode each parameter of a statement with `described`."""
     if parameters is None:
         return None
     if type(parameters) is not list and isinstance(parameters, Mapping):
@@ -144,10 +143,10 @@ def described_parameters(parameters: Parameters) -> Any:
 
 
 def described(value: Any) -> Any:
-    """A value of any type in JSON, in a form that says what it is: what `read_described` reads.
+    """Encode a value as self-describing JSON for `read_described`. Raises ProgrammingError for unsupported types.
 
-    JSON's own values stand for themselves: numbers without fraction or exponent are integers, the others DOUBLE; an
-    array is a list. Everything else is `{"type": …, "value": …}`. Raises ProgrammingError for what has no such form.
+    Native JSON values stand for themselves: a number is an integer unless it has a fraction or exponent, which makes it
+    a DOUBLE, and an array is a list. Everything else is `{"type": …, "value": …}`.
     """
     if value is None or isinstance(value, str | bool):
         return value
@@ -204,7 +203,7 @@ _WRITERS: dict[type, Callable[[Any], Any]] = {
     bytes: _typed("BLOB", blob),
     bytearray: _typed("BLOB", blob),
     memoryview: _typed("BLOB", blob),
-    datetime: _timestamp,  # Before date, of which it is a kind.
+    datetime: _timestamp,  # This must precede date, its base class.
     date: _typed("DATE", moment),
     time: _time,
     timedelta: _typed("INTERVAL", interval),

@@ -1,10 +1,10 @@
-"""The alerts of a cluster: one node looks at the rules, and the others know what it has found.
+"""This module shares alert state across a cluster: one node evaluates the rules and broadcasts the results.
 
-One rule, that there is no primary, each looks at for itself: nobody may be there to tell the others.
+Every node evaluates the rule for a missing primary itself, because there may be no node to broadcast it.
 
-Promises: whoever looks next goes on where the last one was, so that nothing is told twice because of a failover; what
-was told less than a moment before the node failed may be. Each node can tell how the alerts are.
-Leaves to others: looking and telling (`duckraft.engine.monitoring.alerts`).
+Every node can report the alert state. After a failover, the new evaluator continues from that state, so notifications
+are not repeated, except perhaps those sent just before the failure. `duckraft.engine.monitoring.alerts` evaluates the
+rules and sends the notifications.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ log = logging.getLogger("duckraft.node")
 
 
 class SharedAlerts:
-    """Those of one node."""
+    """This class connects one node's alert watch to the other nodes."""
 
     def __init__(self, links: Links, watch: AlertWatch, duties: Duties, cluster: Cluster) -> None:
         self._links = links
@@ -47,7 +47,7 @@ class SharedAlerts:
         return Origin(me.cluster if name == UNNAMED else name, me.name)
 
     def _send(self) -> None:
-        """Tell the others how the alerts are."""
+        """Broadcast the alert state to the other members."""
         message = encode(self._watch.board.snapshot())
         for member in self._duties.state.members:
             if member.number != self._links.me.number:
@@ -61,9 +61,9 @@ class SharedAlerts:
 
 
 def is_on_duty(cluster: Cluster) -> bool:
-    """Whether it is this node that looks at the rules: the primary.
+    """Return whether this node evaluates the alert rules, which is normally the primary's job.
 
-    Where there is none, as most nodes are gone or elect nobody, it is the first by name of those that are left.
+    Without a quorum or a successful election, it falls to the first reachable node by name.
     """
     if cluster.is_primary or (cluster.has_quorum and cluster.without_primary_s is None):
         return cluster.is_primary

@@ -1,9 +1,10 @@
-"""Has the archive of a cluster's database get the cluster's outline, and its groups archive beside it.
+"""This module archives a cluster's outline (its settings and groups), and coordinates the groups' archives.
 
-The primary tells each group once a second where it is to archive, and hears how that goes. A restore goes no further
-than the part whose archive ends first, so those that are idle are made to say so whenever another has committed.
-Promises: a group that does not archive, or cannot be asked, shows as an error in the status of the cluster's archive.
-Leaves to others: where all that lies (`duckraft.engine.backup.outlines`), what a group does (`groups/archiving.py`).
+Once a second, the primary sends each group the archive settings and collects its status. A restore can go only as far
+as the archive that ends first, so idle groups are asked to advance theirs whenever another group has committed. A group
+that is unreachable or not archiving appears as an error in the cluster's archive status.
+
+`duckraft.engine.backup.outlines` defines the layout, and `groups/archiving.py` implements a group's side.
 """
 
 from __future__ import annotations
@@ -38,9 +39,9 @@ if TYPE_CHECKING:
 
 _LOOK_S = 1.0
 _NUDGE_S = 0.5
-"""For so long the store is waited for when an idle part is to say that it is."""
+"""An idle group waits this long for the store when it advances its archive."""
 _PATIENCE_S = 10.0
-"""A failover, or the founding of a group, is no fault of the archive."""
+"""A group may be unavailable this long, as during a failover or its creation, before that is an archive error."""
 _FLUSH_S = 60.0
 _EXPIRY_S = 3600.0
 _AGAIN_S = 0.1
@@ -48,7 +49,7 @@ _AGAIN_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class _Heard:
-    """What a group has told last, and when. failure: why it has not told anything since."""
+    """This records a group's last status and when it arrived. `failure` is why none has arrived since."""
 
     at_s: float
     status: Status | None = None
@@ -56,7 +57,7 @@ class _Heard:
 
 
 class ClusterArchiving:
-    """Of one node, until `close`: a `Companion` of its database. settings: those of the cluster that were set."""
+    """This `Companion` of a node's database runs until `close`. `settings` returns the explicit cluster settings."""
 
     def __init__(
         self, gateway: Gateway, groups: NodeGroups, settings: Callable[[], Mapping[str, str]]
@@ -65,11 +66,11 @@ class ClusterArchiving:
         self._groups = groups
         self._settings = settings
         self._heard: dict[str, _Heard] = {}
-        """By the ids of the groups."""
+        """The keys are group IDs."""
         self._turned_off: set[str] = set()
         self._positions: dict[str, int] = {}
         self._wanted_us = 0
-        """How far the archives of all parts should go."""
+        """The archives of all groups should reach this time."""
         self._noting = threading.Lock()
         self._noted: tuple[str, Outline] | None = None
         self._unsent: list[tuple[int, Outline]] = []
@@ -79,11 +80,11 @@ class ClusterArchiving:
         self._repeating = Repeating("cluster's archive", self.look, _LOOK_S)
 
     def close(self) -> None:
-        """End it. Closing twice is fine."""
+        """Stop the background task. This is idempotent."""
         self._repeating.close()
 
     def look(self) -> None:
-        """Do what is to be done now."""
+        """Run one round of archive coordination, if this node is the primary."""
         if not cluster_of(self._gateway).is_primary:
             self._heard, self._turned_off, self._noted = {}, set(), None
         elif not self._gateway.catalog.archive.location:
@@ -98,7 +99,7 @@ class ClusterArchiving:
                 self._note_outline()
 
     def back_up(self, *, is_whole: bool) -> None:
-        """As `Companion.back_up`."""
+        """Archive the outline, and take a base backup of every group. See `Companion.back_up`."""
         self._note_outline()
         if self._groups.known():
             settings = self._gateway.catalog.archive
@@ -107,12 +108,12 @@ class ClusterArchiving:
             archiver_of(self._gateway).flush(_FLUSH_S)
 
     def flush(self) -> None:
-        """As `Companion.flush`."""
+        """Wait until every group has archived its commits so far. See `Companion.flush`."""
         settings, now_us = self._gateway.catalog.archive, CLOCK.next_us()
         self._tell_all(Wish(settings, now_us, _FLUSH_S), lambda status: status.until_us >= now_us)
 
     def statuses(self, own: Status) -> Mapping[str, Status]:
-        """As `Companion.statuses`."""
+        """Return the archive status of the cluster settings and of each group. See `Companion.statuses`."""
         if not cluster_of(self._gateway).is_primary or not self._gateway.catalog.archive.location:
             return {}
         now_s = time.monotonic()
@@ -128,9 +129,10 @@ class ClusterArchiving:
         return found
 
     def reached_us(self) -> float:
-        """As `Companion.reached_us`."""
+        """Return the time up to which all groups can be restored. See `Companion.reached_us`."""
         heard = (self._heard.get(group.id) for group in self._groups.known())
-        inside = f"/{self._gateway.catalog.archive.timeline}/"  # Not what it has told of an earlier one.
+        # A status from an earlier timeline does not count.
+        inside = f"/{self._gateway.catalog.archive.timeline}/"
         return min(
             (
                 _reached_us(one.status) if one and one.status and inside in one.status.location else 0
@@ -140,10 +142,10 @@ class ClusterArchiving:
         )
 
     def _keep_up(self) -> None:
-        """Hear how all are, and have those catch up that were behind another's commits at the last look."""
+        """Poll all groups, and advance the archives that trailed another group's commits in the last round."""
         guests, archiver = self._groups.guests(), archiver_of(self._gateway)
         told = {"": archiver.own_status()}
-        if not guests or not told[""].until_us:  # They look for the timeline before they begin.
+        if not guests or not told[""].until_us:  # The groups need the timeline to exist before they start.
             return
         if told[""].until_us < self._wanted_us:
             with suppress(Error):
@@ -159,7 +161,7 @@ class ClusterArchiving:
                 self._wanted_us = max(self._wanted_us, status.until_us)
 
     def _tell_all(self, wish: Wish, is_done: Callable[[Status], bool]) -> None:
-        """Raises errors.Error, which names the group."""
+        """Send a request to every group and check the result. Raises errors.Error, which names the failing group."""
         for guest in self._groups.guests():
             try:
                 status = retried(partial(self._tell, guest, wish), _may_pass, _PATIENCE_S, _AGAIN_S)
@@ -188,8 +190,9 @@ class ClusterArchiving:
                     self._turned_off.add(guest.group.id)
 
     def _note_outline(self) -> None:
-        """Raises errors.Error; what has changed keeps its time until the store takes it."""
-        from duckraft.engine.backup.outlines import add_outline  # Late: few clusters have an archive.
+        """Archive the outline if it changed. Raises errors.Error; a change keeps its timestamp until it is stored."""
+        # Imported lazily: few clusters have an archive.
+        from duckraft.engine.backup.outlines import add_outline
 
         with self._noting:
             timeline, outline = archiver_of(self._gateway).timeline(), self._outline()
@@ -207,7 +210,7 @@ class ClusterArchiving:
             self._failure = ""
 
     def _expire(self, timeline: Timeline) -> None:
-        """Raises errors.Error."""
+        """Delete expired outlines, at most once per `_EXPIRY_S`. Raises errors.Error."""
         from duckraft.engine.backup.outlines import expire_outlines
 
         if time.monotonic() > self._expires_at_s:
@@ -228,7 +231,7 @@ def _reached_us(status: Status) -> int:
 
 
 def _may_pass(error: Error) -> bool:
-    """Whether it comes of a node that is lost, or is not the primary."""
+    """Return whether an error is transient: the node is unreachable or is not the primary."""
     return error.sqlstate.startswith(("08", "57P"))
 
 

@@ -1,8 +1,8 @@
-"""A node among the members of its cluster: it says that it is there, and follows who the others are and where.
+"""This module announces a node's liveness, and tracks the other members and their addresses.
 
-Promises: links lead to all members, wherever they are, as soon as this node can hear of it; what it knew last is there
-when it starts without the others. A node that has moved tells them before it needs them.
-Leaves to others: what follows from a member's absence.
+Links are pointed at a member's current address as soon as this node learns it. The addresses are saved, so that they
+are known when the node starts without the others. A node that has moved announces its new address before it needs the
+others. Reacting to an absent member is out of scope.
 """
 
 from __future__ import annotations
@@ -39,10 +39,10 @@ log = logging.getLogger("duckraft.node")
 
 
 class Attendance:
-    """From the moment it is made until `close`. Also a context manager.
+    """This announcer runs from its creation until `close`, and is a context manager.
 
-    address: where the others reach this node. others: addresses at which some may be, beside those that it remembers.
-    removed: told, by a thread, why this node does not belong to the cluster any longer.
+    `address` is this node's advertised address. `others` are addresses to try besides the saved ones. `removed` is
+    called on another thread, with the reason, when this node has been removed from the cluster.
     """
 
     def __init__(
@@ -65,7 +65,7 @@ class Attendance:
         self._others = others
         self._removed = removed
         self._is_alone = directory.addresses.get(me.number) != address
-        """Whether the others may not know where this node is, or this node where they are."""
+        """This is true while this node and the other members may not know each other's addresses."""
         for number, place in directory.addresses.items():
             links.learn(number, place)
         links.serve(_SERVICE, self._answer)
@@ -75,7 +75,7 @@ class Attendance:
         self._thread = start_thread(self._run, name="duckraft-attendance", daemon=True)
 
     def close(self) -> None:
-        """Leave, so that the others need not wait for this node. Closing twice is fine."""
+        """Withdraw the node's presence, so that the other members need not wait for it. This is idempotent."""
         self._closing.set()
         if self._following is not None:
             self._following.close()
@@ -113,12 +113,13 @@ class Attendance:
         self._removed(why)
 
     def _attend(self) -> None:
-        """Be there until contact with the store is lost. Raises errors.Error."""
+        """Stay registered and follow the members until contact with the store is lost. Raises errors.Error."""
         self._coordination.check()
         try:
             member = self._members.update(self._me)
         except OperationalError:
-            self._coordination.check()  # Again: the store may have been set back to a backup meanwhile.
+            # Check again, since the store may have been restored from a backup meanwhile.
+            self._coordination.check()
             raise
         with self._coordination.attending(member) as is_in_contact:
             self._is_alone = False
@@ -130,7 +131,7 @@ class Attendance:
                         self._learn(following.value)
 
     def _learn(self, members: Iterable[Presence]) -> None:
-        """Go by what the store says of the members. Raises errors.Error if this node is to announce itself anew."""
+        """Apply the store's member list to the links. Raises errors.Error if this node must register again."""
         known, told = self._directory.addresses, {one.member.number: one.member.address for one in members}
         if self._me.number not in told:
             raise StoreUnavailableError("this node is no longer registered in the coordination store")
@@ -145,11 +146,11 @@ class Attendance:
                 self._links.learn(number, address)
         try:
             self._directory.keep(told)
-        except OperationalError as error:  # When it starts again, it asks those that it remembers.
+        except OperationalError as error:  # After a restart, the node asks the members that it saved earlier.
             log.warning("could not save the member addresses: %s", error.message)
 
     def _introduce(self) -> None:
-        """Tell the others where this node is, and hear where they are: a quorum of nodes that have moved meets so.
+        """Exchange addresses directly with the other members, so that nodes that have moved can form a quorum.
 
         Raises OperationalError (42710) if one of them knows that this node was removed.
         """
@@ -166,7 +167,7 @@ class Attendance:
                     raise
 
     def _answer(self, peer: Peer, request: bytes) -> Iterable[bytes]:
-        """Another node tells where it is, and hears where this one is."""
+        """Record the address that another node announces, and reply with this node's address."""
         number = peer.node.number
         if number not in self._directory.addresses:
             self._coordination.check()
@@ -176,7 +177,7 @@ class Attendance:
         return [json.dumps([self._me.number, self._me.address]).encode()]
 
     def _answer_removal(self, _: Peer, __: bytes) -> Iterable[bytes]:
-        """Another member has removed this one, which hears nothing more of the cluster by itself."""
+        """Handle the notice that this node was removed, which it would no longer receive through replication."""
         self._closing.set()
         self._leave(_removal(str(self._links.me)))
         return [b""]

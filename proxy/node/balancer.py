@@ -1,11 +1,13 @@
-"""The primary of a cluster measures regularly and, with `balancing = 'on'`, follows its own advice.
+"""The balancer runs on the primary. It measures the cluster and, with `balancing = 'on'`, applies the advice.
 
-Promises: one piece at a time, by the statement that SHOW ADVICE shows, each noted as an event. A move of replicas is
-noted in the coordination store while it lasts: the next primary finishes it, or takes it back if a new node is lost.
-Rows move by tasks, which outlive a primary by themselves; while one is at work, whoever asked for it, nothing
-else is begun. While nothing changes, it measures once in an interval; with `'advise'` once in ten, for the trends.
-Leaves to others: the advice and when it is due (`duckraft.engine.sharding.rebalancing`), measuring
-(`duckraft.engine.admin.measurements`).
+It applies one recommendation at a time, using the statement that SHOW ADVICE shows, and records each as an event. A
+replica move is recorded in the coordination store while it runs, so that the next primary can finish it, or revert it
+if a new node is lost. Rows are moved by resharding tasks, which survive a failover by themselves. The balancer starts
+nothing while any such task is active.
+
+While nothing changes, it measures once per interval. With `'advise'` it measures every tenth interval, to follow
+trends. `duckraft.engine.sharding.rebalancing` computes and schedules the advice, and
+`duckraft.engine.admin.measurements` takes the measurements.
 """
 
 from __future__ import annotations
@@ -37,17 +39,17 @@ if TYPE_CHECKING:
 
 _LOOK_S = 1.0
 _CALM_S = 2.0
-"""Nodes often come, or are drained, several at a time: what to do depends on all of them."""
+"""The balancer waits this long after a change, because nodes often join or are drained several at a time."""
 _LIVELY_S, _LIVELY_EVERY_S = 60.0, 2.0
-"""After a change, groups start and primaries move: for so long it measures so often."""
+"""After a change, groups start and primaries move, so measurements are this frequent for this long."""
 _FOR_TRENDS = 10
-"""Intervals."""
+"""In `'advise'` mode, this many intervals pass between measurements."""
 
 log = logging.getLogger("duckraft.node")
 
 
 class Balancer:
-    """Of one node, until `close`. note: is told of what it does. clock: in seconds."""
+    """A `Balancer` runs on one node until `close`. `note` records its actions, and `clock` returns seconds."""
 
     def __init__(
         self,
@@ -61,18 +63,18 @@ class Balancer:
         self._clock = clock
         self._patience = Patience()
         self._seen: object = None
-        """Nodes, groups and settings at the last look; None unless this node was the primary."""
+        """These are the nodes, groups and settings of the last round, or None if this node was not balancing."""
         self._changed_s = self._measured_s = self._acted_s = -math.inf
         self._is_closed = False
         self._looking = Repeating("balancer", self.look, _LOOK_S)
 
     def close(self) -> None:
-        """End it, and the statement that it runs. Closing twice is fine."""
+        """Stop the balancer and cancel its running statement. This is idempotent."""
         self._is_closed = True
         self._looking.close()
 
     def look(self) -> None:
-        """Do what is to be done now, and wait for it."""
+        """Run one round, and wait for any statement that it starts."""
         settings, now_s = self._cluster.configuration(), self._clock()
         if not self._database.gateway.makes_changes or settings["balancing"] == "off":
             self._seen, self._patience = None, Patience()
@@ -83,7 +85,7 @@ class Balancer:
                 self._balance(now_s, interval_s)
             else:
                 self._watch(now_s, interval_s)
-        except Error as error:  # Such as a store or a group without a leader: the next look may find one.
+        except Error as error:  # The store or a group may lack a leader. The next round retries.
             log.debug("balancer is waiting: %s", error.message)
 
     def _watch(self, now_s: float, interval_s: float) -> None:
@@ -123,7 +125,7 @@ class Balancer:
     def _measure(self, now_s: float) -> State:
         from duckraft.engine.admin.measurements.survey import (
             survey,
-        )  # Late: a node starts sooner without the parser.
+        )  # Imported lazily: a node starts faster without the parser.
 
         self._measured_s = now_s
         return survey(self._database.gateway).state
@@ -132,12 +134,12 @@ class Balancer:
         return self._database.gateway.catalog.resharding.unfinished
 
     def _finish(self, move: Move) -> None:
-        """Raises errors.Error."""
+        """Finish an interrupted replica move, or revert it if a new node is missing. Raises errors.Error."""
         group = GroupRecords(self._cluster.store).read().find(move.group)
         if group is None or set(group.nodes) != {*move.before, *move.after}:
             end_move(
                 self._cluster.store
-            )  # It had not begun, or has ended, or a person has decided otherwise.
+            )  # The move never began, has ended, or was overridden by an operator.
             return
         members = {node.name for node in self._cluster.nodes()}
         nodes = move.before if self._lacks_nodes(move) else move.after
@@ -147,18 +149,18 @@ class Balancer:
         self._move(move)
 
     def _move(self, move: Move) -> None:
-        """Raises errors.Error; the move stays noted then, unless it can never be made."""
+        """Run a replica move. On errors.Error it stays recorded, unless it can never succeed."""
         with suppress(ProgrammingError):  # The group was dropped meanwhile.
             self._run(move.statement, move)
         end_move(self._cluster.store)
 
     def _lacks_nodes(self, move: Move) -> bool:
-        """Whether one that is to get a replica is not there."""
+        """Return whether a node that should receive a replica is absent."""
         present = {node.name for node in self._cluster.nodes() if node.is_present}
         return not present.issuperset(set(move.after) - set(move.before))
 
     def _run(self, statement: str, move: Move | None = None) -> None:
-        """Wait for a statement while this node is the primary, and it can go on. Raises errors.Error."""
+        """Run a statement, and cancel it if it is stuck or this node loses leadership. Raises errors.Error."""
         began_s, before = self._clock(), {task.number for task in self._tasks()}
         with self._database.session() as session:
             session.is_counted = False
@@ -183,5 +185,5 @@ class Balancer:
 
 
 def _is_at_work(task: Task) -> bool:
-    """Whether it moves rows, and does not wait for a person."""
+    """Return whether a task is moving rows, as opposed to waiting for an operator."""
     return not task.is_paused and (task.stage is not Stage.REVERSIBLE or task.is_reversing)

@@ -1,11 +1,12 @@
-"""The time that goes along with statements between nodes, so that no commit has an earlier one than its causes.
+"""This module propagates the log's clock between nodes, so that no commit has an earlier time than its causes.
 
-    {"time":1798303200000000}      a line before others, in both directions, if its sender's clock has gone on
+    {"time":1798303200000000}      precedes other lines, in both directions, if the sender's clock has advanced
 
-A restore takes the home database and all groups to one time. By the machines' own clocks, it could have a decision
-without what was prepared for it, or rows without the definition of their table.
-Promises: nothing is sent while no archive is set, so nodes of earlier versions never get such a line.
-Leaves to others: giving commits their times, and telling replicas of them (`duckraft.engine.replication.journal`).
+Point-in-time recovery restores the metadata group and all other groups to the same time. With only the machines' own
+clocks, it could restore a commit decision without its prepared parts, or rows without their table.
+
+Nothing is sent unless an archive is configured, so nodes of earlier versions never receive such a line.
+`duckraft.engine.replication.journal` timestamps commits and passes the times to replicas.
 """
 
 from __future__ import annotations
@@ -20,20 +21,20 @@ from ..client.wire import Wire
 from ..lines.framing import Frame
 
 CLOCK = LogClock()
-"""That of this process, which runs one node."""
+"""This is the clock of this process, which runs one node."""
 
 _BEGIN, _END = b'{"time":', b"}"
 
 
 class Carrier:
-    """One end of a connection."""
+    """A `Carrier` sends and receives clock updates at one end of a connection."""
 
     def __init__(self, clock: LogClock = CLOCK) -> None:
         self._clock = clock
         self._told_us = 0
 
     def before(self, lines: bytes) -> bytes:
-        """What is to be sent for these lines or frames."""
+        """Return outgoing data, prefixed with a time line if the clock has advanced."""
         time_us = self._clock.last_us
         if time_us <= self._told_us:
             return lines
@@ -41,7 +42,7 @@ class Carrier:
         return b"%b%d%b\n%b" % (_BEGIN, time_us, _END, lines)
 
     def takes(self, line: bytes) -> bool:
-        """Whether a line that has come tells the time, and is done with."""
+        """Advance the clock if a received line is a time line, and return whether it was one."""
         if not line.startswith(_BEGIN):
             return False
         time_us = int(line[len(_BEGIN) : -len(_END)])
@@ -51,18 +52,18 @@ class Carrier:
 
 
 class CarryingWire(Wire):
-    """The end of a session at the node that has opened it."""
+    """This `Wire` propagates the clock, at the node that opened the session."""
 
     def __init__(self, target: Target, connected: socket.socket, clock: LogClock = CLOCK) -> None:
         super().__init__(target, connected)
         self._carrier = Carrier(clock)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """As `Wire.send`."""
+        """Send data, preceded by the time if the clock has advanced."""
         super().send(self._carrier.before(data), *more)
 
     def receive(self) -> bytes | Frame:
-        """As `Wire.receive`."""
+        """Return the next line or frame, consuming any time lines before it."""
         while isinstance(found := super().receive(), bytes) and self._carrier.takes(found):
             pass
         return found

@@ -1,8 +1,7 @@
-"""The cluster as a node knows it, for its own sessions: `duckraft.engine.gateway.services.cluster.Cluster`.
+"""This module implements `duckraft.engine.gateway.services.cluster.Cluster` for a node's sessions.
 
-Promises: what this tells is what the nodes have said lately, so it can be asked without a quorum.
-Leaves to others: replication (`duckraft.engine.replication`), what the node does by itself (`duties.py`), connections
-(`links`).
+Status comes from the nodes' recent reports, so it is available without a quorum. See `duckraft.engine.replication` for
+replication, `duties.py` for background work, and `links` for connections.
 """
 
 from __future__ import annotations
@@ -53,13 +52,13 @@ _HAND_OVER, _REPAIR, _MARK, _CHECKSUMS = "hand-over", "repair", "mark", "checksu
 _RESTART = "restart"
 
 Groups = Callable[[Change, float], None]
-"""Has the membership of all Raft groups of the cluster changed."""
+"""This callback applies a membership change to all Raft groups of the cluster, within a timeout."""
 
 
 class NodeCluster:
-    """Of one node, whose replica runs. Safe for threads.
+    """A `NodeCluster` is the cluster as seen from a node with a running replica. It is thread-safe.
 
-    change_groups: as `Groups`. open_session: a session at the node of a number. restart: this node.
+    `open_session` opens a session on the node with a given number, and `restart` restarts this node.
     """
 
     def __init__(
@@ -96,47 +95,47 @@ class NodeCluster:
 
     @property
     def store(self) -> Store:
-        """The coordination store."""
+        """Return the coordination store."""
         return self._members.store
 
-    # What statements need.
+    # Support for statements.
 
     @property
     def is_primary(self) -> bool:
-        """Whether changes can be made here now."""
+        """Return whether this node currently accepts writes."""
         return self._replica.is_primary
 
     def is_primary_still(self, timeout_s: float) -> bool:
-        """Whether no other node had become the primary when this was asked. False if nobody can tell in time."""
+        """Confirm that no other node had become primary at the time of the call. Return False on a timeout."""
         journal = self._replica.journal
         if not journal.leads_for_sure():
             try:
                 journal.barriers.index(timeout_s)
             except OperationalError:
                 return False
-        # Another leader may have answered, before the replica has heard of that.
+        # Another leader may have answered before the replica learned of the change.
         status = journal.driver.status()
         return self.is_primary and status.leads and journal.is_open(status.term)
 
     @property
     def has_quorum(self) -> bool:
-        """Whether most nodes are there, and can take changes. One that joins does not count until it votes."""
+        """Return whether a majority of the voters is reachable and can accept writes. Learners do not count."""
         voters, detector = self._replica.journal.driver.status().membership.voters, self._detector
         fit = [number for number in voters if detector.answers(number) and not detector.is_full(number)]
         return not voters or 2 * len(fit) > len(voters)
 
     @property
     def without_primary_s(self) -> float | None:
-        """For how long there has been no primary, once that is longer than an election takes."""
+        """Return how long there has been no primary, or None unless that exceeds a normal election."""
         return self._duties.vacancy.overdue_s()
 
     @property
     def position(self) -> int:
-        """Up to where the log is applied here."""
+        """Return the log position that this node has applied."""
         return self._replica.journal.position
 
     def open_session(self, client: Client, timeout_s: float) -> PrimarySession:
-        """A session at the primary. Raises OperationalError (57P03) if there is none in time."""
+        """Open a session on the primary. Raises OperationalError (57P03) if no primary appears in time."""
         ends_at = time.monotonic() + timeout_s
         for _ in attempts(timeout_s, min(_STEP_S, timeout_s)):
             number = self._primary()
@@ -151,7 +150,7 @@ class NodeCluster:
         )
 
     def open_reader(self, node: str, client: Client, timeout_s: float) -> PrimarySession:
-        """A session at another node, for what changes nothing. Raises errors.Error."""
+        """Open a read-only session on another node. Raises errors.Error."""
         return self._open_session(self._member(node).number, replace(client, is_reader=True), timeout_s)
 
     def wait_readable(
@@ -163,7 +162,7 @@ class NodeCluster:
         position: int = 0,
         only_definitions: bool = False,
     ) -> None:
-        """Return when this node shows what such a read must include. Raises OperationalError (57P03)."""
+        """Wait until this node has applied what the consistency level requires. Raises OperationalError (57P03)."""
         journal = self._replica.journal
         if consistency is Consistency.WEAK:
             return
@@ -189,23 +188,23 @@ class NodeCluster:
         return limit_s is not None and self._duties.freshness.staleness_s() > limit_s
 
     def _primary(self) -> int | None:
-        """The node that leads the log, as far as is known here."""
+        """Return the number of the Raft leader as far as this node knows, or None."""
         status = self._replica.journal.driver.status()
         if not status.is_full:
             return status.leader
-        heard = self._reports.heard()  # The log tells nothing now.
+        heard = self._reports.heard()  # With a full disk, the local Raft state is stale.
         return primary_among(
             {number: one for number, one in heard.items() if number != self._links.me.number}
         )
 
     def _full(self, members: Iterable[Member]) -> list[str]:
-        """The names of those whose disks are full."""
+        """Return the names of the members whose disks are full."""
         return [one.name for one in members if self._detector.is_full(one.number)]
 
     def _check_disks(self, *, of_this_node: bool = False) -> None:
-        """Raise OperationalError (53100) if there is no primary for want of room on the nodes' disks.
+        """Raise OperationalError (53100) if full disks leave the cluster without a primary.
 
-        of_this_node: also if this node does not follow the primary for that reason.
+        With `of_this_node`, also raise if a full disk keeps this node from replicating.
         """
         if of_this_node and self._replica.is_full and self.has_quorum:
             raise OperationalError(
@@ -223,41 +222,41 @@ class NodeCluster:
                 hint="Free disk space on those nodes. The cluster then resumes automatically.",
             )
 
-    # What admin commands tell.
+    # Status for admin commands.
 
     def nodes(self) -> Sequence[NodeState]:
-        """The members, by name."""
+        """Return the state of each member, sorted by name."""
         return self._overview.nodes()
 
     def replicas(self) -> Sequence[ReplicaState]:
-        """The replica of each member, by name."""
+        """Return the state of each member's replica, sorted by name."""
         return self._overview.replicas()
 
     def events(self) -> Sequence[ClusterEvent]:
-        """What happened lately, oldest first."""
+        """Return the recent cluster events, oldest first."""
         return self._duties.events.latest()
 
     def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
-        """The rows of a system table on each other node, or why it did not tell them in time."""
+        """Return a system table's rows from each other node, or the error if a node did not answer in time."""
         return self._telling.ask(table, timeout_s)
 
     def sessions_elsewhere(self, identity: str, timeout_s: float) -> int:
-        """How many sessions a role has on the other nodes, of those that answer in time."""
+        """Count a role's sessions on the other nodes that answer in time."""
         return self._telling.sessions_of(identity, timeout_s)
 
     def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
-        """What each other node has measured, of those that answer in time."""
+        """Return the measurements of each other node that answers in time."""
         return self._telling.measured(timeout_s)
 
     def configuration(self) -> dict[str, str]:
-        """All settings of the cluster with their values."""
+        """Return all cluster settings with their values."""
         return self._state.values()
 
     def changed_configuration(self, known: Mapping[str, str], timeout_s: float) -> dict[str, str] | None:
-        """As `configuration`, once that is no longer `known`."""
+        """Wait until the cluster settings differ from `known` and return them, or None on a timeout."""
         return self.configuration() if until(lambda: self.configuration() != known, timeout_s) else None
 
-    # What they do.
+    # Actions of admin commands.
 
     def configure(self, name: str, value: str | None) -> None:
         """Set a setting on all nodes; None resets it."""
@@ -274,7 +273,7 @@ class NodeCluster:
                 continue
 
     def fail_over(self, to: str | None, timeout_s: float) -> str:
-        """Make another node the primary, in order. Returns who it is now."""
+        """Perform a planned failover, and return the name of the new primary."""
         target = None if to is None else self._member(to)
         if target is not None and target.state is MemberState.DRAINING:
             raise OperationalError(
@@ -300,7 +299,7 @@ class NodeCluster:
             except OperationalError as error:
                 if error.sqlstate != _NOT_REACHED:
                     raise
-                raise _no_primary() from None  # It has just gone.
+                raise _no_primary() from None  # The primary has just become unreachable.
         until(lambda: self._is_heard_of(self._primary(), but=primary) or not self.has_quorum, timeout_s)
         now = self._primary()
         if now is None:
@@ -308,24 +307,24 @@ class NodeCluster:
         return next((one.name for one in self._state.members if one.number == now), str(now))
 
     def _is_heard_of(self, primary: int | None, *, but: int) -> bool:
-        """Whether this node is another primary, and has said so: then whoever asks is told, too."""
+        """Return whether `primary` differs from `but` and has reported its role, so that status queries show it."""
         heard = self._reports.heard().get(primary or 0)
         return primary != but and heard is not None and heard.report.is_primary
 
     def drain(self, node: str, timeout_s: float) -> None:
-        """Have a node give up its offices and take no new ones."""
+        """Drain a node: it hands over any leadership, and accepts none until it is resumed."""
         member = self._member(node)
         self._members.set_state(node, MemberState.DRAINING)
         if self._primary() == member.number:
             self._hand_over(member.number, None, timeout_s)
 
     def resume(self, node: str) -> None:
-        """Have a drained node take part again."""
+        """Return a drained node to service."""
         self._member(node)
         self._members.set_state(node, MemberState.ACTIVE)
 
     def remove(self, node: str, timeout_s: float) -> None:
-        """Have a node belong to the cluster no longer."""
+        """Remove a node from the cluster. A running node must be drained first."""
         member = self._member(node)
         is_present = self._detector.is_there(member.number)
         if is_present and member.state is not MemberState.DRAINING:
@@ -336,17 +335,17 @@ class NodeCluster:
             )
         self._change_groups(Change(ChangeKind.REMOVE, member.number), timeout_s)
         if is_present:
-            with suppress(Error):  # If it does not hear it now, it finds out by itself.
+            with suppress(Error):  # If the node misses this notice, it finds out later by itself.
                 b"".join(self._links.ask(member.number, REMOVAL, b"", _TELL_S))
         self._members.remove(node)
 
     def set_recovery(self, node: str, strategy: str) -> None:
-        """What happens when the node comes back after a failure."""
+        """Set the recovery strategy that a node follows when it returns after a failure."""
         self._member(node)
         self._configuration.set(RECOVERY + node, strategy)
 
     def checksums(self, timeout_s: float) -> Sequence[ReplicaChecksums]:
-        """Those of the replica of each member that is there, all as of the same position."""
+        """Return the checksums of every reachable replica, all taken at the same log position."""
         run = secrets.token_hex(8)
         there = {node.name for node in self.nodes() if node.is_present}
         members = [member for member in self._state.members if member.name in there]
@@ -371,7 +370,7 @@ class NodeCluster:
         return sorted(found, key=lambda one: one.node)
 
     def own_checksums(self) -> ReplicaChecksums:
-        """Those of this node, which is the primary."""
+        """Return the checksums of this node, which must be the primary."""
         run, runs = secrets.token_hex(8), self._replica.checksums
         self._replica.journal.append(Record(Kind.MARK, run))
         while not runs.has_ended(run, 0.05) and self.is_primary:
@@ -379,7 +378,7 @@ class NodeCluster:
         return ReplicaChecksums(self.node, *runs.result(run, 0))
 
     def repair(self, node: str, timeout_s: float) -> None:
-        """Have a node take a copy of the primary's files; return when it follows again."""
+        """Make a node copy the primary's files, and wait until it is replicating again."""
         member = self._member(node)
         if member.number == self._primary():
             raise OperationalError(
@@ -397,7 +396,7 @@ class NodeCluster:
         b"".join(self._links.ask(member.number, _REPAIR, b"", _ASK_S))
 
         def follows() -> bool:
-            """Whether it has begun anew, and has all that the primary has."""
+            """Return whether the node has restarted and caught up with the primary."""
             return self._started_at(member) != before and any(
                 one.node == node and one.is_present and one.lag_entries == 0 for one in self.replicas()
             )
@@ -408,7 +407,7 @@ class NodeCluster:
             )
 
     def restart(self, node: str, timeout_s: float) -> None:
-        """Have a node run its program again; return when it reports again, or at once for this one."""
+        """Restart a node's process, and wait until it reports again. For this node, return at once."""
         member = self._member(node)
         if member.number == self._links.me.number:
             self._restart()
@@ -434,7 +433,7 @@ class NodeCluster:
             f'node "{name}" does not exist', sqlstate="42704", hint="Use SHOW NODES to list the nodes."
         )
 
-    # What other nodes ask.
+    # Handlers for requests from other nodes.
 
     def _answer_hand_over(self, _: Peer, request: bytes) -> Iterable[bytes]:
         target, timeout_s = json.loads(request)

@@ -1,8 +1,7 @@
-"""What the nodes of a cluster have agreed on, as this one last heard it: the members and the settings.
+"""This module caches the cluster's members and settings from the coordination store.
 
-Promises: what was known last is known while the coordination store is away, also to a node that starts then, and while
-it has lost something.
-Leaves to others: changing it (`cluster.py`), the store (`coordination.py`).
+The last known state stays available while the store is unreachable or has lost keys, even to a node that starts then.
+`cluster.py` changes the state, and `coordination.py` provides the store.
 """
 
 from __future__ import annotations
@@ -20,10 +19,7 @@ from .events import Events
 
 
 class ClusterState:
-    """Of one node; it follows the store from `start` until `close`. Any thread may read the attributes.
-
-    told: given the settings, by the thread that follows them; called again if it raises errors.Error.
-    """
+    """A `ClusterState` follows the store from `start` until `close`. Any thread may read its attributes."""
 
     def __init__(
         self, coordination: Coordination, configuration: ClusterConfiguration, events: Events
@@ -36,11 +32,14 @@ class ClusterState:
         known = configuration.read(serializable=True)
         self._version = known.version
         self.texts: Mapping[str, str] = known.settings
-        """The settings that were set."""
+        """These are the explicitly configured settings."""
         self.settings = ClusterSettings.of(self.texts)
 
     def start(self, told: Callable[[], object]) -> None:
-        """Follow the store from now on."""
+        """Start following the store.
+
+        The callback runs on the follower thread after each settings update, and is retried if it raises errors.Error.
+        """
 
         def take(configuration: Configuration) -> None:
             self._use(configuration)
@@ -52,17 +51,17 @@ class ClusterState:
         ]
 
     def close(self) -> None:
-        """Follow it no longer. Closing twice is fine."""
+        """Stop following the store. This is idempotent."""
         for one in self._following:
             one.close()
 
     def values(self) -> dict[str, str]:
-        """All settings of the cluster with their values, but for how nodes come back."""
+        """Return all cluster settings with their values, except the nodes' recovery strategies."""
         return with_defaults({name: text for name, text in self.texts.items() if name in CLUSTER_SETTINGS})
 
     def _use(self, configuration: Configuration) -> None:
         if configuration.version < self._version:
-            self._coordination.check()  # The store may have lost changes, and get them back.
+            self._coordination.check()  # The store may have lost changes that will be restored.
         self._version, self.texts = configuration.version, configuration.settings
         self.settings = ClusterSettings.of(self.texts)
 
@@ -70,7 +69,7 @@ class ClusterState:
         members = _members(presences)
         names, known = {one.name for one in members}, {one.name for one in self.members}
         if known - names:
-            self._coordination.check()  # As above.
+            self._coordination.check()  # The store may have lost members that will be restored.
         self.members = members
         for name in sorted(names - known) if known else ():
             self._events.note_node("joined", name, "joined the cluster")

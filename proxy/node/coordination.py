@@ -1,7 +1,6 @@
-"""The coordination store as a member of the cluster has it: kept by the nodes themselves, or in an etcd (`etcd.py`).
+"""This module gives a member access to the coordination store, which is built in or in etcd (`etcd.py`).
 
-Leaves to others: consensus and the stores (`duckraft.engine.consensus.coordination`), how a node comes to belong to the
-cluster (`joining.py`).
+`duckraft.engine.consensus.coordination` implements consensus and the stores, and `joining.py` admits new nodes.
 """
 
 from __future__ import annotations
@@ -31,48 +30,48 @@ _LOOK_S = 0.01
 
 
 class Coordination(ABC):
-    """Takes part from the moment it is made, until `close`. Also a context manager.
-
-    store: the coordination store. members: of the cluster.
-    """
+    """A `Coordination` provides the `store` and the cluster's `members` until `close`. It is a context manager."""
 
     store: Store
     members: Membership
 
     @abstractmethod
     def leader(self) -> int | None:
-        """The node that leads the store, if one does and it is known."""
+        """Return the number of the node that leads the store, or None if none is known."""
 
     @abstractmethod
     def check(self) -> None:
-        """Raise StoreUnavailableError if the store has lost keys: who is not in it may be a member all the same."""
+        """Raise StoreUnavailableError if the store has lost keys, so that an unlisted node may still be a member."""
 
     @abstractmethod
     def look_after(self, replicas: Collection[int] | None) -> str:
-        """Have the store in order, as far as this node can; why it cannot be used now, or nothing.
+        """Repair the store as far as this node can, and return why it is unusable, or "" if it is usable.
 
-        replicas: the nodes that have the database, if this one is the primary, which knows.
+        `replicas` lists the nodes that have the database. It is None unless this node is the primary.
         """
 
     @abstractmethod
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
-        """Change which nodes keep the store. Raises StoreUnavailableError."""
+        """Change which nodes replicate the store. Raises StoreUnavailableError."""
 
     @abstractmethod
     def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:
-        """While a member is there. Gives whether it is still in contact with the store. Raises errors.Error."""
+        """Mark a member as present during the block, yielding a test for contact with the store.
+
+        Raises errors.Error.
+        """
 
     def server(self) -> Node | None:
-        """This node's Raft server, if the nodes keep the store."""
+        """Return this node's Raft server for the built-in store, or None for etcd."""
         return None
 
     @abstractmethod
     def hand_over(self) -> None:
-        """If this node leads the store, have another one do so, if one can at once."""
+        """If this node leads the store, transfer leadership to another node that can take it at once."""
 
     @abstractmethod
     def close(self) -> None:
-        """Take part no longer. Closing twice is fine."""
+        """Disconnect from the store. This is idempotent."""
 
     def __enter__(self) -> Coordination:
         return self
@@ -82,12 +81,12 @@ class Coordination(ABC):
 
 
 class OwnCoordination(Coordination):
-    """This node in the Raft group that keeps the store. founds: whether the group begins with this node alone."""
+    """This is a node's part of the built-in store's Raft group. `founds` starts the group with only this node."""
 
     def __init__(
         self, directory: Path, links: Links, high_water: HighWaterMarks, *, founds: bool = False
     ) -> None:
-        """Raises LogDamagedError, OperationalError."""
+        """Open the store's Raft log and start its server. Raises LogDamagedError or OperationalError."""
         me = links.me
         first = group.Membership(frozenset({me.number}) if founds else frozenset())
         files = DiskLog.open(directory, cluster=me.cluster, server=me.number, first=first)
@@ -109,17 +108,17 @@ class OwnCoordination(Coordination):
         return self.node.status().leader
 
     def check(self) -> None:
-        """The group has one cluster's keys, and loses none."""
+        """Do nothing, since the built-in store serves one cluster and never loses keys."""
 
     def look_after(self, replicas: Collection[int] | None) -> str:  # noqa: ARG002
-        """It does so itself, and while most nodes are gone, statements say so."""
+        """Report no problem. The built-in store maintains itself, and statements report a lost quorum."""
         return ""
 
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
         self.node.change_membership(change, timeout_s)
 
     def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:  # noqa: ARG002
-        """Without a lease, whose renewals would keep the log from quiescing."""
+        """Track contact without a lease, whose renewals would keep the Raft log from quiescing."""
         return nullcontext(lambda: self.leader() is not None)
 
     def server(self) -> Node:

@@ -1,7 +1,7 @@
-"""This node's replica of the database, in the Raft group "data".
+"""This module runs a node's replica of the database as a member of the database's Raft group.
 
-Promises: the files of a node are replaced only when another one's have come as a whole.
-Leaves to others: how a replica follows and becomes the primary (`duckraft.engine.replication`), clients.
+A node's files are replaced only once a complete copy has arrived, unless they must be deleted to make space for it.
+`duckraft.engine.replication` implements replay and promotion to primary.
 """
 
 from __future__ import annotations
@@ -40,28 +40,28 @@ _PIECE_S = 30.0
 _CHANGE_S = 10.0
 _PAUSE_S = 0.1
 _ROOM_S = 10.0
-"""After how long a copy is tried again for which there was no room."""
+"""A copy that failed on a full disk is retried after this long."""
 _LOOK_S = 0.05
 _COMING_S = 30.0
-"""A node that has taken a copy is waited for as long as it was heard of within this time."""
+"""The log is retained for a node that has copied the files if that node was heard from within this time."""
 
 _DISK_PART = 32
-"""On small disks the data need the room: so much of one is for the log that is kept for others."""
+"""The log retained for other nodes is limited to the disk size divided by this, to leave space for data."""
 
 log = logging.getLogger("duckraft.node")
 
 
 def settings_on(path: Path) -> Settings:
-    """Those of a log on the disk of a directory."""
+    """Return the Raft settings for a log in this directory, scaled to the size of its disk."""
     part = shutil.disk_usage(path).total // _DISK_PART
     return replace(SETTINGS, trailing_bytes_max=min(SETTINGS.trailing_bytes_max, part))
 
 
 class Data:
-    """Takes part from the moment it is made, until `close`. Also a context manager.
+    """This replica runs from its creation until `close`, and is a context manager.
 
-    path: the files, which are there. is_copy: whether they are another node's, and need not have what this one had.
-    failed: told, by a thread, why the replica cannot go on.
+    The files at `path` must exist. `is_copy` means that they came from another node, and may lack entries that this
+    node once had. `failed` is called on another thread with the error that stopped the replica.
     """
 
     def __init__(
@@ -75,13 +75,13 @@ class Data:
         memory_limit: str | None = None,
         failed: Callable[[Error], None],
     ) -> None:
-        """Raises errors.Error."""
+        """Open the files and start replicating. Raises errors.Error."""
         me = links.me
         self._links = links
         self._tell_failed = failed
         self._closing = threading.Event()
         self.on_role: Callable[[], None] = lambda: None
-        """Called when this node becomes the primary, or is it no longer."""
+        """This is called when the node becomes the primary or stops being it."""
         files = DiskLog.open(path / JOURNAL_NAME, cluster=me.cluster, server=me.number, first=Membership())
         channel = RaftChannel(links, CHANNEL)
         self.journal = Journal(me.number, files, channel, settings=settings_on(path), clock=CLOCK)
@@ -107,12 +107,12 @@ class Data:
         self.replica.start()
 
     def wait_until_ready(self, has_failed: Callable[[], bool]) -> None:
-        """Return when sessions can see the database, or `has_failed` says that they never will."""
+        """Wait until sessions can use the database, or until `has_failed` returns true."""
         while not self.replica.ready.wait(_LOOK_S) and not has_failed():
             pass
 
     def close(self) -> None:
-        """Take part no longer. Closing twice is fine."""
+        """Stop replicating and close the database. This is idempotent."""
         self._closing.set()
         self.replica.close()
         self.database.close()
@@ -124,7 +124,7 @@ class Data:
         self.close()
 
     def catch_up(self, check: Callable[[], None]) -> None:
-        """Return when this node shows what the others have committed by now. check: raises why it never will."""
+        """Wait until this node has applied everything committed so far. `check` raises to abort the wait."""
         while True:
             check()
             with suppress(OperationalError):
@@ -132,13 +132,13 @@ class Data:
                     return
 
     def _is_awaited(self) -> bool:
-        """Whether a node is about to join, with a copy of the files, and needs the log from there on."""
+        """Return whether a joining node has a copy of the files, and needs the log from that point on."""
         learners = self.journal.driver.status().membership.learners - {self._links.me.number}
         heard = [self._links.last_heard_s(number) for number in learners]
         return any(at is not None and time.monotonic() - at < _COMING_S for at in heard)
 
     def _fail(self, why: Error) -> None:
-        """The replica cannot go on. The log can, until `close`."""
+        """Handle a fatal error of the replica. The Raft log keeps running until `close`."""
         if isinstance(why, BaseBackupNeededError):
             others = self.journal.driver.status().membership.members - {self._links.me.number}
             if others:
@@ -164,7 +164,8 @@ class Data:
                 driver.transfer_leadership(number)
             try:
                 with closing(self._links.ask(number, _SERVICE, b"", _PIECE_S)) as pieces:
-                    next(pieces)  # Whoever gets files is a learner by then. They are asked for again later.
+                    # This node is a learner once the first piece arrives. It requests the files again later.
+                    next(pieces)
                 return
             except Error as error:
                 if error.message not in told:
@@ -177,9 +178,9 @@ class Data:
                 self._closing.wait(_PAUSE_S)
 
     def _send(self, peer: Peer, _request: bytes) -> Iterable[bytes]:
-        """Another node needs the files. If it had some, it has lost what it has acknowledged, and its votes with it.
+        """Stream a base backup to another node, which rejoins as a learner.
 
-        So it begins anew, as a learner.
+        If that node had files before, it has lost the entries that it acknowledged and the votes that it cast.
         """
         if not self.replica.is_primary:
             raise not_primary("another node has the latest files")
@@ -191,10 +192,10 @@ class Data:
 
 
 def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[[], None]) -> None:
-    """Take the files of the primary, in the place of what is there, as soon as there is room for them.
+    """Replace the local files with a copy of the primary's, waiting for disk space if needed.
 
-    From then on this node is a learner of the group. others: the members; asked until one is the primary.
-    check: raises why none will give its files.
+    This node is a learner afterwards. The members in `others` are tried in turn until one is the primary. `check`
+    raises to give up.
     """
     me, told = links.me, set[str]()
     for number in itertools.cycle(others):
@@ -208,7 +209,7 @@ def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[
                 log.warning(
                     "removing the old files to free space for the copy from %s", links.describe(number)
                 )
-                continue  # The primary is there, and has everything.
+                continue  # This is safe because the primary is reachable and has all the data.
             if not error.retryable and error.sqlstate[:2] in _OWN_FAILURES and not is_full:
                 raise
             if error.message not in told:
@@ -228,4 +229,4 @@ def copy_files(path: Path, links: Links, others: Sequence[int], check: Callable[
 
 _DISK_FULL = "53100"
 _OWN_FAILURES = frozenset({"53", "58"})
-"""Classes of SQLSTATEs: this node lacks something, or its disk fails."""
+"""These SQLSTATE classes mean that this node lacks resources or has a disk failure."""

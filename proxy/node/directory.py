@@ -1,19 +1,18 @@
-"""The directory of a node: what it is to the cluster, and where the others are.
+"""This module manages a node's data directory, which records its identity and the members' addresses.
 
-    node.json      who the node is, and the addresses of the members as it last heard
-    secret         what the nodes share, if it was made here (`secret.py`)
-    coordination/  its copy of the coordination store (`coordination.py`, `etcd.py`)
+    node.json      the node's identity, and the last known addresses of the members
+    secret         the cluster's shared secret, if it was generated here (`secret.py`)
+    coordination/  the node's copy of the coordination store (`coordination.py`, `etcd.py`)
     database/      the database
-    groups/ID/     such a directory for each group that it keeps (`groups/supervisor.py`)
-    prepared       in that of a restored group: the database is there before the group is founded (`founding.py`)
-    running        there while the node runs, and left behind by one that fails
-    copied         there while the database is another node's, and lacks what was committed meanwhile
-    removed        there once the node knows that it belongs to the cluster no longer
-    LOCK           held by the process that runs the node
+    groups/ID/     a directory like this one for each group that the node hosts (`groups/supervisor.py`)
+    prepared       marks a restored group, whose database exists before the group does (`founding.py`)
+    running        exists while the node runs, and remains after a crash
+    copied         exists while the database is a copy from another node that has not caught up
+    removed        exists once the node knows that it was removed from the cluster
+    LOCK           is locked by the process that runs the node
 
-Promises: the directory belongs to one process at a time, and to one node for good; `node.json` is always there as a
-whole. A node that has not joined yet keeps its id, so that it may ask again.
-Leaves to others: what is inside the rest.
+The directory belongs to one process at a time, and permanently to one node. `node.json` is replaced atomically. A node
+that has not joined yet keeps its ID, so that it can retry.
 """
 
 from __future__ import annotations
@@ -47,7 +46,7 @@ _REMOVED = "removed"
 
 
 class NodeDirectory:
-    """Open until `close`. Also a context manager. Any thread may call `keep`."""
+    """A `NodeDirectory` is locked until `close`, and is a context manager. Any thread may call `keep`."""
 
     def __init__(
         self, path: Path, lock: int, identity: NodeIdentity, addresses: Mapping[int, str], uses_etcd: bool
@@ -56,19 +55,19 @@ class NodeDirectory:
         self.path = path
         self.identity = identity
         self.uses_etcd = uses_etcd
-        """Whether the cluster keeps its coordination store in etcd."""
+        """This is true if the cluster's coordination store is etcd."""
         self.addresses = addresses
-        """Where the members are, by number, this node too."""
+        """This maps member numbers to addresses, including this node's."""
         self.has_failed = (path / _RUNNING).exists()
-        """Whether the node was not closed in order the last time."""
+        """This is true if the node's last shutdown was unclean."""
         (path / _RUNNING).touch()
         self._lock = lock
 
     @classmethod
     def open(cls, path: Path, name: str) -> NodeDirectory:
-        """Open the directory of the node that is called so; a new one gets an id.
+        """Open and lock the directory of the named node, generating an ID if the node is new.
 
-        Raises DirectoryInUseError, OperationalError for the directory of another node, or of one that was removed.
+        Raises DirectoryInUseError, or OperationalError if the directory belongs to another node or a removed one.
         """
         path = path.absolute()
         if (home_in(path) / CATALOG_NAME).exists() and not (path / FILE_NAME).exists():
@@ -98,29 +97,29 @@ class NodeDirectory:
 
     @property
     def is_member(self) -> bool:
-        """Whether the node belongs to a cluster."""
+        """Return whether the node has joined a cluster."""
         return self.identity.number != JOINING
 
     def join(
         self, cluster: str, number: int, addresses: Mapping[int, str], *, uses_etcd: bool = False
     ) -> None:
-        """The node belongs to a cluster from now on."""
+        """Record that the node has joined a cluster."""
         self.identity = replace(self.identity, cluster=cluster, number=number)
         self.uses_etcd = uses_etcd
         self.keep(addresses)
 
     def keep(self, addresses: Mapping[int, str]) -> None:
-        """Remember where the members are. Raises OperationalError."""
+        """Save the members' addresses. Raises OperationalError."""
         _write(self.path, self.identity, addresses, self.uses_etcd)
         self.addresses = dict(addresses)
 
     @property
     def is_copied(self) -> bool:
-        """Whether the database was taken from another node, and has not caught up since."""
+        """Return whether the database was copied from another node and has not caught up yet."""
         return (self.path / _COPIED).exists()
 
     def begin_copy(self) -> None:
-        """The database is about to be taken from another node. Raises OperationalError."""
+        """Record that the database is about to be copied from another node. Raises OperationalError."""
         try:
             (self.path / _COPIED).touch()
             sync_directory(self.path)
@@ -128,16 +127,16 @@ class NodeDirectory:
             raise file_error(error, f'cannot write to "{self.path}"') from None
 
     def end_copy(self) -> None:
-        """The database has all that was committed when it was taken, and before."""
+        """Record that the copied database has caught up."""
         (self.path / _COPIED).unlink(missing_ok=True)
 
     def leave(self) -> None:
-        """The node belongs to the cluster no longer, and its directory is of no use to any."""
+        """Record that the node was removed from the cluster, which makes the directory unusable."""
         with suppress(OSError):
             (self.path / _REMOVED).touch()
 
     def close(self) -> None:
-        """Let other processes have it. Closing twice is fine."""
+        """Record a clean shutdown and unlock the directory. This is idempotent."""
         if self._lock >= 0:
             (self.path / _RUNNING).unlink(missing_ok=True)
             os.close(self._lock)
@@ -151,7 +150,7 @@ class NodeDirectory:
 
 
 def is_of_member(path: Path) -> bool:
-    """Whether a directory is that of a node that belongs to a cluster. Also while the node runs."""
+    """Return whether a directory belongs to a cluster member. This also works while the node runs."""
     try:
         return bool(json.loads((path / FILE_NAME).read_text())["number"] != JOINING)
     except (OSError, ValueError, KeyError, TypeError):
@@ -159,17 +158,17 @@ def is_of_member(path: Path) -> bool:
 
 
 def cluster_of(path: Path, name: str) -> str:
-    """The id of the cluster to which the node of a directory belongs. Raises OperationalError."""
+    """Return the cluster ID stored in a node's directory. Raises OperationalError."""
     return _read(path, name)[0].cluster
 
 
 def was_removed(path: Path) -> bool:
-    """Whether a directory is that of a node that was removed from its cluster, and knows it."""
+    """Return whether a directory is marked as belonging to a removed node."""
     return (path / _REMOVED).exists()
 
 
 def make_directory(path: Path) -> None:
-    """Make a directory, for its owner alone, if there is none. Raises OperationalError."""
+    """Create a directory that only its owner can access, unless it exists. Raises OperationalError."""
     try:
         if not path.exists():
             path.mkdir(0o700, exist_ok=True)

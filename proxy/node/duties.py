@@ -1,10 +1,8 @@
-"""What a node of a cluster does by itself, beside its statements.
+"""This module runs a cluster node's background tasks, none of which blocks a statement.
 
-It tells the others how it is and hears how they are, and sees to it that what follows from that is done: by the office
-of the primary (`office.py`), the events (`events.py`), the coordination store.
-
-Promises: nothing here holds up a statement.
-Leaves to others: elections (`duckraft.engine.consensus.raft`), telling all this (`cluster.py`).
+The node exchanges status reports with the other members, and acts on them through leadership management (`office.py`),
+events (`events.py`) and the coordination store. `duckraft.engine.consensus.raft` runs elections, and `cluster.py`
+exposes the state to sessions.
 """
 
 from __future__ import annotations
@@ -37,7 +35,7 @@ from .reports import IDLE_INTERVAL_S, INTERVAL_S, PROTOCOL_VERSION, Heard, Repor
 from .vacancy import Vacancy
 
 RECOVERY = "recovery."
-"""What the names of the settings begin with that say how a node comes back after a failure."""
+"""The setting for a node's recovery strategy is named with this prefix and the node's name."""
 IMMEDIATE = "immediate"
 _HEALTH_S = 2.0
 _STORE_S = 1.0
@@ -45,10 +43,10 @@ _TRIM_S = 30.0
 
 
 class Duties:
-    """Those of one node, from `start` until `close`. What they are made of is there for all who need to ask.
+    """These tasks run from `start` until `close`. Their components are public attributes.
 
-    has_failed: whether the node comes back from a failure, so that its recovery strategy counts. give_up: told of a
-    node that is silent while another one is the primary: what was sent to it is not worth waiting for.
+    `has_failed` means that the node is returning from a failure, so its recovery strategy applies. `give_up` is called
+    for a node that is silent while another is the primary, so that requests to it can be abandoned.
     """
 
     def __init__(
@@ -86,10 +84,10 @@ class Duties:
         self._looking: Repeating | None = None
         self._repeating: list[Repeating] = []
         self.watchers: list[Callable[[], None]] = []
-        """Told of what `notice_change` is."""
+        """`notice_change` calls these callbacks."""
 
     def start(self) -> None:
-        """Begin, by what was known last of members and settings: the store may be away."""
+        """Start the tasks with the last known members and settings, since the store may be unavailable."""
         self._apply_settings()
         self._replica.journal.acknowledging.is_there = lambda number: (
             self.detector.is_there(number) and not self.detector.is_full(number)
@@ -106,14 +104,14 @@ class Duties:
         self._links.on_loss = self.notice_change
 
     def notice_change(self) -> None:
-        """A link has failed, or this node has a new role or state. Returns at once."""
+        """Wake the tasks because a link has failed or this node's role or state has changed. This never blocks."""
         if self._looking is not None:
             self._looking.wake()
         for watcher in self.watchers:
             watcher()
 
     def close(self) -> None:
-        """End. Closing twice is fine."""
+        """Stop all tasks. This is idempotent."""
         self.state.close()
         for one in self._repeating:
             one.close()
@@ -121,7 +119,7 @@ class Duties:
         self._health.close()
 
     def coordinator(self) -> int | None:
-        """The node that leads the coordination store, if one does."""
+        """Return the number of the node that leads the coordination store, or None."""
         return self._coordination.leader()
 
     def _catalog_formats(self) -> dict[str, int | None]:
@@ -131,6 +129,7 @@ class Duties:
         return {names.get(number, str(number)): known for number, known in formats.items()}
 
     def _look_round(self) -> None:
+        """Exchange status reports, and update everything that depends on them."""
         self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
         members = self.state.members
         own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
@@ -225,7 +224,7 @@ class Duties:
         journal.driver.set_times(settings.heartbeat_interval_s, settings.failure_timeout_s)
 
     def _recover(self) -> None:
-        """Once, when a node has come back from a failure: take offices at once, later, or when a person says so."""
+        """Apply the recovery strategy once after a failure: allow leadership now, after a delay, or manually."""
         if not self._has_failed:
             return
         strategy = self.state.texts.get(RECOVERY + self._links.me.name, IMMEDIATE)

@@ -1,10 +1,11 @@
-"""An etcd as the coordination store of a cluster, for those who run one already.
+"""This module uses an existing etcd as a cluster's coordination store.
 
-Only what the nodes agree on is there: members, settings, who is present. The database and its log are with the nodes,
-so reads, changes and failovers go on while etcd is away.
-Promises: a node starts without etcd, and goes by what it knew last. Keys that etcd has lost, as after a restore from an
-older backup, the primary puts back: nobody counts as removed for that.
-Leaves to others: etcd's protocol (`duckraft.engine.consensus.coordination.etcd`).
+etcd holds only the members, their presence and the settings. The database and its log stay on the nodes, so reads,
+writes and failovers continue while etcd is unavailable.
+
+A node can start without etcd, using its last known state. If etcd loses keys, as after a restore from an older backup,
+the primary puts them back, and no node counts as removed. `duckraft.engine.consensus.coordination.etcd` implements the
+protocol.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ log = logging.getLogger("duckraft.node")
 
 
 def open_etcd(options: EtcdOptions) -> EtcdStore:
-    """The cluster's part of an etcd, which need not be there yet. Raises errors.Error for options that do not fit."""
+    """Return a store for the cluster's etcd prefix. etcd need not be up. Raises errors.Error for invalid options."""
     if (options.user is None) != (options.password_file is None):
         raise ProgrammingError(
             "etcd authentication requires both --etcd-user and --etcd-password-file", sqlstate="22023"
@@ -65,12 +66,12 @@ def open_etcd(options: EtcdOptions) -> EtcdStore:
 
 
 def found(etcd: Store, founder: str) -> str:
-    """The id of the new cluster that a node founds in an etcd. Waits for that. Raises errors.Error."""
+    """Claim the etcd prefix for a new cluster and return its ID, waiting for etcd. Raises errors.Error."""
     return _patiently(lambda: claim(etcd, founder, timeout_s=_ANSWER_S))
 
 
 def cluster_to_join(etcd: Store) -> str:
-    """The id of the cluster whose keys these are. Waits until there is one. Raises errors.Error."""
+    """Wait until a cluster owns the etcd prefix, and return its ID. Raises errors.Error."""
 
     def ask() -> str:
         cluster = owner(etcd, timeout_s=_ANSWER_S)
@@ -97,10 +98,10 @@ def _patiently(ask: Callable[[], _Answer]) -> _Answer:
 
 
 class EtcdCoordination(Coordination):
-    """A member's way to its cluster's keys. directory: for what it remembers of them; made if it is not there."""
+    """This `Coordination` uses etcd, and keeps a copy of the keys in `directory`, which it creates if needed."""
 
     def __init__(self, etcd: Store, cluster: str, directory: Path) -> None:
-        """Raises ProgrammingError if the keys are another cluster's."""
+        """Connect to etcd. Raises ProgrammingError if the keys belong to another cluster."""
         self._etcd = etcd
         self._cluster = cluster
         self._check_owner()
@@ -110,7 +111,7 @@ class EtcdCoordination(Coordination):
         self.members = Membership(self.store)
 
     def _check_owner(self) -> None:
-        """An etcd that cannot be reached may be so later; one that is wrong stays so."""
+        """Raise if the keys belong to another cluster. An unreachable etcd is tolerated, as it may come back."""
         try:
             found = owner(self._etcd, timeout_s=_ANSWER_S)
         except StoreUnavailableError as error:
@@ -120,7 +121,7 @@ class EtcdCoordination(Coordination):
             raise _another_cluster()
 
     def leader(self) -> int | None:
-        """None of the nodes."""
+        """Return None, since no node leads etcd."""
         return None
 
     def check(self) -> None:
@@ -142,12 +143,15 @@ class EtcdCoordination(Coordination):
         return ""
 
     def _knows(self, replicas: Collection[int]) -> bool:
-        """Whether the copy has all these nodes. One that joined while this node was cut off from etcd would count as
-        removed if the copy were put back, and another one could get its number."""
+        """Return whether the local copy lists all these nodes.
+
+        If it lacks a node that joined while this one was cut off from etcd, restoring it would remove that node and
+        allow its number to be reused.
+        """
         return {one.member.number for one in self.members.members(serializable=True)}.issuperset(replicas)
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """Nodes have no part in keeping it."""
+        """Do nothing, since the nodes do not replicate etcd."""
 
     @contextmanager
     def attending(self, member: Member) -> Iterator[Callable[[], bool]]:
@@ -156,7 +160,7 @@ class EtcdCoordination(Coordination):
             yield lease.is_alive
 
     def hand_over(self) -> None:
-        """There is nothing to hand over."""
+        """Do nothing, since no node leads etcd."""
 
     def close(self) -> None:
         self.store.close()

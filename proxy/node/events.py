@@ -1,7 +1,7 @@
-"""What happens to the cluster, as a node sees it: who comes and goes, who is the primary, who is not well.
+"""This module records cluster events as one node sees them: changes in reachability, leadership and health.
 
-Promises: each change is noted once, in the log, in the metrics, and for whoever asks what happened lately.
-Leaves to others: who counts as there (`failure_detector.py`).
+Each change is recorded once, in the log, the metrics and the list of recent events. `failure_detector.py` decides which
+nodes are reachable.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from .reports import UNWELL, Heard, primary_among
 
 _EVENTS = 1000
 _VACANT_S = 1.0
-"""A primary that gives way to the next in less was not lost."""
+"""A shorter gap between two primaries is not reported as the loss of the primary."""
 
 log = logging.getLogger("duckraft.node")
 
 
 class Events:
-    """Of one node, the last thousand. Any thread may call the methods.
+    """This class keeps a node's last thousand events. Any thread may call its methods.
 
-    counts: how many of each kind there were. shown: as in `Links`.
+    `counts` counts the events by kind. `shown` formats node names, as in `Links`.
     """
 
     def __init__(self, counts: Counter[str], shown: Callable[[str], str] = str) -> None:
@@ -39,17 +39,17 @@ class Events:
         self._is_vacant = False
 
     def latest(self) -> Sequence[ClusterEvent]:
-        """Those that are kept, oldest first."""
+        """Return the retained events, oldest first."""
         return list(self._events)
 
     def note(self, kind: str, node: str, message: str) -> None:
-        """Something has happened."""
+        """Record an event."""
         self._events.append(ClusterEvent(time.time(), kind, node, message))
         self._counts[kind] += 1
         log.info("%s", message, extra={"kind": kind, "about": node})
 
     def note_node(self, kind: str, node: str, predicate: str) -> None:
-        """As `note`, with a message that begins with the node."""
+        """Record an event whose message is "node NAME" followed by `predicate`."""
         self.note(kind, self._shown(node), f"node {self._shown(node)} {predicate}")
 
     def compare(
@@ -60,10 +60,11 @@ class Events:
         awaited: Collection[str] | None = None,
         vacant_s: float = 0.0,
     ) -> None:
-        """Note what is not as it was at the last call, for which there is one thread.
+        """Record an event for each change since the last call. Only one thread may call this.
 
-        there: the names of the nodes that are. heard: the last reports of all. awaited: the names of those that should
-        be there, which drained and removed ones need not; None for all. vacant_s: for how long there was no primary.
+        `there` names the reachable nodes, and `heard` has the latest reports. `awaited` names the nodes that should be
+        reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has been no
+        primary.
         """
         for name in sorted(there - self._there):
             self.note_node("present", name, "is reachable")
@@ -89,7 +90,7 @@ class Events:
         is_found = self._is_vacant and vacant_s == 0
         primary = primary_among(heard)
         if primary is None or not (is_found or heard[primary].report.term > self._term):
-            return  # Between two terms the last to say so may be one that has died long ago.
+            return  # Between two terms, the last node to claim leadership may have died long ago.
         before, newest = self._primary, heard[primary].report
         self._primary, self._term = newest.name, newest.term
         if newest.name != before or is_found:

@@ -1,9 +1,11 @@
-"""Rows that go from the nodes of one group straight to those of others, for a join that a third node has planned.
+"""This module shuffles rows directly between groups, for a join that a third node coordinates.
 
-That node has a session at each of them. It tells some to run a query and to offer its rows, then others to fetch them.
-Groups are clusters of their own, so who fetches shows the secret that all share, as one does who joins.
-Promises: who fetches slowly slows the sender down, in bounded memory. Only who was told an offer's name finds it.
-Leaves to others: the sessions (`sessions.py`), keeping rows (`duckraft.engine.gateway.results.shuffle_output`).
+The coordinator has a session on each node. It asks the sources to run a query and offer its rows, and then the
+destinations to fetch them. Groups are separate clusters, so a fetching node authenticates with the shared secret, like
+a joining node.
+
+A slow receiver slows the sender down, so memory is bounded. An offer can be fetched only by its name. `sessions.py`
+serves the sessions, and `duckraft.engine.gateway.results.shuffle_output` stores the rows.
 """
 
 from __future__ import annotations
@@ -30,11 +32,11 @@ if TYPE_CHECKING:
 
 _SERVICE = "offered-rows"
 _PIECE_S = 5.0
-"""How long a node may take for rows that it has at hand."""
+"""A source node has this long to send each piece of its already computed rows."""
 
 
 class Exchange:
-    """Of one node, until `close`. Any thread may call its methods."""
+    """An `Exchange` offers and fetches rows for one node until `close`. It is thread-safe."""
 
     def __init__(self, links: Links) -> None:
         self._links = links
@@ -45,7 +47,7 @@ class Exchange:
         links.serve(_SERVICE, self._answer, joining=True)
 
     def close(self) -> None:
-        """Nothing more is fetched. Closing twice is fine."""
+        """Close the connections used for fetching. This is idempotent."""
         with self._lock:
             if self._outside is not None:
                 self._outside.close()
@@ -53,18 +55,18 @@ class Exchange:
                 self._idle.popitem()[1].close()
 
     def offer(self, name: str, rows: OfferedRows) -> None:
-        """Give these rows to who asks for this name, until `withdraw`."""
+        """Make rows available under a name until `withdraw`."""
         self._offered[name] = rows
 
     def withdraw(self, name: str) -> None:
-        """Take the rows of this name away, if there are some."""
+        """Discard the rows offered under a name, if any."""
         rows = self._offered.pop(name, None)
         if rows is not None:
             rows.close()
 
     def fetch(self, offers: Sequence[Offer], part: int) -> pa.RecordBatchReader:
-        """A part of each of these, as it is read. Raises errors.Error, of class 08 for a node that is lost."""
-        from duckraft.engine.gateway.results.shuffle_output import fetched  # Late: it needs Arrow.
+        """Stream one partition of each offer. Raises errors.Error, of SQLSTATE class 08 if a node is lost."""
+        from duckraft.engine.gateway.results.shuffle_output import fetched  # Imported lazily: it loads Arrow.
 
         return fetched(self._pieces(offer, part) for offer in offers)
 
@@ -80,7 +82,10 @@ class Exchange:
             yield from answer
 
     def _ask(self, place: str, request: bytes) -> tuple[bytes, Answer]:
-        """The first piece and the rest, over an idle connection if possible: a handshake costs more than few rows."""
+        """Send a request, and return the first piece and the rest of the answer.
+
+        An idle connection is reused if possible, because a handshake costs more than sending a few rows.
+        """
         with self._lock:
             idle = self._idle.pop(place, None)
         if idle is not None:

@@ -1,9 +1,10 @@
-"""What the first node of a cluster begins with: an empty database, or a copy of one with its settings and groups.
+"""This module bootstraps a cluster's first node, with an empty database or a copy with its settings and groups.
 
-All groups of a restored cluster begin on this node, with new ids.
-Promises: once the node is a member, nothing needs the source any more. Until then all of this can be done again.
-Leaves to others: the files of a database (`duckraft.engine.replication.founding`), bringing the groups to the nodes
-that join (`groups/spreading.py`).
+All groups of a restored cluster start on this node, with new IDs. Every step can be repeated until the node is a
+member, after which the source is no longer needed.
+
+`duckraft.engine.replication.founding` creates the database files, and `groups/spreading.py` replicates the groups to
+the nodes that join.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ log = logging.getLogger("duckraft.node")
 
 
 def check(directory: Path, source: Path | None) -> None:
-    """Raise errors.Error unless the node of a directory can found a cluster from a source."""
+    """Raise errors.Error unless a node in `directory` can bootstrap a cluster from `source`."""
     if source is None:
         return
     check_source(source)
@@ -47,18 +48,18 @@ def check(directory: Path, source: Path | None) -> None:
 
 
 def forget_groups(directory: Path) -> None:
-    """Remove those that an attempt has copied which came to nothing."""
+    """Delete the group directories that a failed bootstrap attempt copied."""
     for mark in list(directory.glob(f"{GROUPS_NAME}/*/{_PREPARED}")):
         shutil.rmtree(mark.parent, ignore_errors=True)
 
 
 def has_files(directory: Path) -> bool:
-    """Whether a node's directory is that of a restored group, whose database was put there for it."""
+    """Return whether a node directory belongs to a restored group, whose database is already in place."""
     return (directory / _PREPARED).exists()
 
 
 def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Outline:
-    """Make those of the node that founds a cluster; what the cluster is to have beside them. Raises errors.Error."""
+    """Create the first node's database files, and return the cluster's initial outline. Raises errors.Error."""
     source = options.source
     if source is None:
         if not has_files(directory):
@@ -87,7 +88,7 @@ def make_files(directory: Path, me: NodeIdentity, options: MemberOptions) -> Out
 
 
 def enter(outline: Outline, store: Store, me: NodeIdentity) -> None:
-    """Return when the coordination store of a new cluster has an outline."""
+    """Write an outline's groups and settings to a new cluster's coordination store, retrying until it works."""
     groups = [
         Group(one.name, _new_id(one, me), (me.name,), is_formed=one.is_formed) for one in outline.groups
     ]
@@ -104,5 +105,5 @@ def enter(outline: Outline, store: Store, me: NodeIdentity) -> None:
 
 
 def _new_id(group: GroupOutline, me: NodeIdentity) -> str:
-    """Another one than in the cluster that was restored, which may still run; the same in each attempt."""
+    """Derive a group ID that is stable across attempts, and differs from the source cluster's, which may still run."""
     return hashlib.sha256(f"{me.cluster}/{group.id}".encode()).hexdigest()[:32]

@@ -1,7 +1,6 @@
-"""How old what a node shows may be, for reads that bound it.
+"""This module computes an upper bound on a replica's staleness, for bounded-staleness reads.
 
-Promises: it is never older than is told, also behind a pause of the process or a disk that hangs.
-Leaves to others: waiting for something newer (`cluster.py`).
+The bound holds even after a pause of the process or a hanging disk. `cluster.py` waits for newer data.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from .reports import INTERVAL_S
 
 
 class Freshness:
-    """That of one node. Any thread may ask; one calls `look`, a few times a second."""
+    """Any thread may query a node's `Freshness`. One thread calls `look` a few times a second."""
 
     def __init__(
         self, links: Links, replica: Replica, state: ClusterState, detector: FailureDetector
@@ -28,21 +27,21 @@ class Freshness:
         self._state = state
         self._detector = detector
         self._fresh_s = -math.inf
-        """When the primary had nothing yet that this node does not show (`time.monotonic`)."""
+        """This node has applied everything that the primary had at this `time.monotonic` time."""
 
     def staleness_s(self) -> float:
-        """How old what this node shows may be."""
+        """Return an upper bound on the age of this node's data."""
         is_newest = self._replica.is_primary and self._detector.is_awake()
         return 0.0 if is_newest else time.monotonic() - self._fresh_s
 
     def look(self, applied: int) -> None:
-        """Notice whether all is shown that the primary has told of. applied: up to where the log was, a moment ago."""
+        """Advance the bound if `applied`, a recently applied log position, covers all commits known to this node."""
         journal, now_s = self._replica.journal, time.monotonic()
         status = journal.driver.status()
         if applied < status.committed or status.leader is None or not self._detector.is_awake():
             return
         heard_s = now_s if status.leads else self._links.last_heard_s(status.leader)
         if heard_s is not None:
-            # Word of a commit may be lost with a connection: then the next heartbeat brings it.
+            # A commit notice may be lost with a connection, and then arrives with the next heartbeat.
             late_s = max(INTERVAL_S, self._state.settings.heartbeat_interval_s)
             self._fresh_s = min(heard_s, journal.led_s) - late_s

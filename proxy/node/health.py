@@ -1,9 +1,7 @@
-"""How well a node can serve, of several signs: its disk, its memory, its database, the pace of its threads.
+"""This module scores a node's health from its disk, memory, database and responsiveness.
 
-A node that answers its neighbours but cannot run a statement is not well. Each ailment takes something off a hundred.
-
-Promises: nobody waits here for a disk or a database that hangs.
-Leaves to others: what follows from it (`office.py`, `events.py`).
+A node that answers its peers but cannot run a statement is unhealthy. Each problem subtracts from a score of 100. No
+caller waits for a hanging disk or database. `office.py` and `events.py` act on the score.
 """
 
 from __future__ import annotations
@@ -19,23 +17,23 @@ from duckraft.engine.storage import duck
 from duckraft.engine.threads import start_thread
 
 SLOW_S = 2.0
-"""A trivial question to the database that takes so long means that it cannot serve."""
+"""If a trivial query takes this long, the database counts as unable to serve."""
 
 
 class Health:
-    """That of one node."""
+    """A `Health` probes one node in the background."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._asked_s: float | None = None
-        """Since when the disk or the database owes an answer."""
+        """This is when the running probe started, or None if none is running."""
         self._question: threading.Thread | None = None
         self._answer: Error | None = None
-        """What the database said the last time, if that was an error."""
+        """This is the error of the last probe, if it failed."""
         self._outside: list[Ailment] = []
 
     def look(self) -> None:
-        """Look at the machine, and ask the database something, unless that is still being done."""
+        """Start a probe of the machine and the database, unless one is still running."""
         if self._asked_s is None:
             self._asked_s = time.monotonic()
             try:
@@ -44,16 +42,17 @@ class Health:
                 self._answer, self._asked_s = error, None
 
     def close(self) -> None:
-        """Wait for the answer, but not for ever: nothing may use the database when it is closed."""
+        """Wait a limited time for the running probe, which must not use the database after that is closed."""
         if self._question is not None:
             self._question.join(SLOW_S)
 
     def state(self, status: Status, *, is_full: bool, slack_s: float = 0.0) -> tuple[int, tuple[str, ...]]:
-        """From 0, of no use, to 100; and what is wrong.
+        """Return the health score, from 0 (unusable) to 100, and the descriptions of the problems.
 
-        is_full: whether the replica waits for room on its disk. slack_s: as `FailureDetector.slack_s`.
+        `is_full` means that the replica is waiting for disk space. `slack_s` comes from `FailureDetector.slack_s`.
         """
-        ailments, asked_s = list(self._outside), self._asked_s  # Once: the answer may come at any moment.
+        # Read these once, since the probe may finish at any time.
+        ailments, asked_s = list(self._outside), self._asked_s
         if asked_s is not None and time.monotonic() - asked_s > SLOW_S + slack_s:
             ailments.append((80, "the database or its disk is not responding"))
         elif (error := self._answer) is not None:

@@ -1,14 +1,13 @@
-"""How far the logs of each node had come, as the others remember it: who starts with an older copy of its directory is
-found out before it votes.
+"""This module detects a node that starts from an outdated copy of its directory, before that node votes.
 
-A node that has lost entries it had acknowledged, or a vote it had given, could help to commit something else in their
-place. Its own files cannot tell; those who have heard it can. Nodes tell their marks with their reports (`reports.py`),
-and a leader knows what was acknowledged to it. Who starts takes over what the others remember of everybody, so this
-outlives every single node.
+A node that has lost acknowledged entries or a vote could help to commit something else in their place. Its own files
+cannot reveal this, but its peers can. Nodes include their high-water marks in their reports (`reports.py`), and a
+leader knows what was acknowledged to it. A starting node adopts the marks that its peers remember for all nodes, so
+they outlive any single node.
 
-Promises: what was never durable is not missed, nor is anything once all nodes have ended: a cluster that is restored
-from backups as a whole starts.
-Leaves to others: what has to be durable before it is acknowledged (`duckraft.engine.consensus.raft`).
+Entries that were never durable are not expected. The marks are forgotten once all nodes have stopped, so a cluster that
+is restored from backups as a whole can start. `duckraft.engine.consensus.raft` decides what must be durable before it
+is acknowledged.
 """
 
 from __future__ import annotations
@@ -27,10 +26,9 @@ from .links.links import Links
 from .links.services import Peer
 
 Mark = tuple[int, int]
-"""A term that a server was in, and an index up to which it had the log then. Later marks are greater: a log is cut only
-in a later term."""
+"""A mark is a server's (term, log index). Marks only increase, since a log is truncated only in a later term."""
 Marks = Mapping[str, Mark]
-"""Those of one node, by the group's name."""
+"""This maps Raft group names to one node's marks."""
 
 _SERVICE = "marks"
 _ANSWER_S = 1.0
@@ -39,18 +37,18 @@ log = logging.getLogger("duckraft.node")
 
 
 class HighWaterMarks:
-    """What one node knows of all. Safe for threads."""
+    """This thread-safe class holds the marks that one node knows for all nodes."""
 
     def __init__(self, links: Links) -> None:
         self._links = links
         self._lock = threading.Lock()
-        """Guards what was heard."""
+        """This lock guards `_heard`."""
         self._heard: dict[int, dict[str, Mark]] = {}
         self._groups: dict[str, Callable[[], Status]] = {}
         links.serve(_SERVICE, self._answer)
 
     def ask(self, addresses: Collection[str]) -> None:
-        """Hear what other members remember, as far as they can be reached."""
+        """Collect the marks that the reachable members remember."""
         if addresses:
             with ThreadPoolExecutor(len(addresses), "duckraft-marks") as pool:
                 list(pool.map(self._ask, addresses))
@@ -64,16 +62,16 @@ class HighWaterMarks:
             log.info("could not get this node's last known log position from %s: %s", address, error)
 
     def hear(self, number: int, marks: Marks) -> None:
-        """A node has come so far, it says, or others do."""
+        """Record a node's marks, as reported by that node or by its peers."""
         with self._lock:
             known = self._heard.setdefault(number, {})
             for group, mark in marks.items():
                 known[group] = max(known.get(group, (0, 0)), mark)
 
     def check(self, group: str, status: Status) -> None:
-        """See whether a log that was just opened, and takes no part yet, has all that others remember of it.
+        """Raise OperationalError (XX001) if a newly opened log is older than the peers remember.
 
-        Raises OperationalError (XX001).
+        Call this before the log takes part in Raft.
         """
         with self._lock:
             before = self._heard.get(self._links.me.number, {}).get(group, (0, 0))
@@ -89,11 +87,11 @@ class HighWaterMarks:
             )
 
     def follow(self, group: str, status: Callable[[], Status]) -> None:
-        """This node takes part in a group from now on."""
+        """Start reporting this node's marks for a Raft group."""
         self._groups[group] = status
 
     def own(self) -> Marks:
-        """How far this node has come: what is committed and durable here, and in which term."""
+        """Return this node's marks: its term, and the index that is both committed and durable here."""
         found = {group: status() for group, status in self._groups.items()}
         return {
             group: (one.term, min(one.committed, one.durable_index))
@@ -102,9 +100,9 @@ class HighWaterMarks:
         }
 
     def _answer(self, peer: Peer, _: bytes) -> Iterable[bytes]:
-        """What this node remembers of others, and what the one that asks has acknowledged to it as the leader.
+        """Reply with the marks of the other nodes, including what the asker acknowledged to this node as leader.
 
-        The latter is for that one alone: it may not be committed, and then a copy of another node's files lacks it.
+        Only the asker gets that position. It may be uncommitted, and then a copy of another node's files would lack it.
         """
         asker = peer.node.number
         with self._lock:
@@ -122,5 +120,5 @@ class HighWaterMarks:
 
 
 def marks_of(told: Mapping[str, Iterable[int]]) -> Marks:
-    """Marks as JSON has them. Raises ValueError, TypeError or AttributeError for what are none."""
+    """Convert marks from their JSON form. Raises ValueError, TypeError or AttributeError if they are invalid."""
     return {str(group): (int(term), int(index)) for group, (term, index) in told.items()}

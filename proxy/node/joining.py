@@ -1,9 +1,8 @@
-"""How a node comes to belong to a cluster: it asks a member, which enters it among the members and gives it a number.
+"""This module implements joining a cluster: a new node asks a member, which registers it and assigns its number.
 
-The new node is a learner of the coordination group first, which has no vote; when it has caught up, it asks to be
-promoted.
-Promises: asking again does no harm, whoever is asked: a node has one number.
-Leaves to others: the group that has the database, which a node joins with a copy of that (`data.py`).
+The new node starts as a non-voting learner of the coordination group, and asks to be promoted once it has caught up.
+Joining is idempotent, so a node gets the same number from any member. `data.py` adds the node to the database's Raft
+group, with a copy of the files.
 """
 
 from __future__ import annotations
@@ -28,7 +27,7 @@ _ANSWER_S = 15.0
 _CHANGE_S = 10.0
 _PAUSE_S = 0.1
 _FINAL = frozenset({"0A000", "22023", "28000", "28P01", "42710", "55006"})
-"""SQLSTATEs of refusals that time does not heal: another version, another secret, a name that is taken."""
+"""Errors with these SQLSTATEs are not retried, such as a wrong version or secret, or a name that is taken."""
 
 log = logging.getLogger("duckraft.node")
 
@@ -37,13 +36,13 @@ class Group(Protocol):
     """A Raft group to which all members belong."""
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """Return when the change is committed. Raises StoreUnavailableError."""
+        """Wait until a membership change is committed. Raises StoreUnavailableError."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Joined:
-    """What a new member is told. addresses: of the members, by number."""
+    """A `Joined` is the response to a join request. `addresses` maps member numbers to addresses."""
 
     cluster: str
     number: int
@@ -51,7 +50,7 @@ class Joined:
 
 
 class Admission:
-    """Lets other nodes join by way of this one. Until `open`, they are told to come again."""
+    """An `Admission` answers the join requests of other nodes. Until `open`, it asks them to retry."""
 
     def __init__(self, links: Links) -> None:
         self._links = links
@@ -60,7 +59,7 @@ class Admission:
         links.serve(_SERVICE, self._answer, joining=True)
 
     def open(self, coordination: Coordination, *, uses_etcd: bool) -> None:
-        """This node belongs to the cluster."""
+        """Start admitting nodes, now that this node is a member."""
         self._uses_etcd, self._coordination = uses_etcd, coordination
 
     def _answer(self, peer: Peer, request: bytes) -> Iterable[bytes]:
@@ -71,7 +70,7 @@ class Admission:
         cluster, members = self._links.me.cluster, self._coordination.members
         asked = json.loads(request)
         _check_same_store(asked["etcd"], cluster if self._uses_etcd else "")
-        self._coordination.check()  # Or it could give the number of a member that it has lost.
+        self._coordination.check()  # A store that has lost a member could reuse its number.
         member = members.join(Member(peer.node.name, peer.node.id, asked["address"], asked["zone"]))
         self._coordination.change_membership(Change(ChangeKind.ADD_LEARNER, member.number), _CHANGE_S)
         addresses = {one.member.number: one.member.address for one in members.members()}
@@ -80,9 +79,9 @@ class Admission:
 
 
 def _check_same_store(its: str, ours: str) -> None:
-    """Nodes must agree on where they agree. its, ours: the cluster whose keys a node uses in etcd; "" if it uses none.
+    """Raise ProgrammingError (22023) unless the joining node uses the same coordination store as this node.
 
-    Raises ProgrammingError (22023).
+    `its` and `ours` are the IDs of the clusters whose etcd keys the two nodes use, or "" without etcd.
     """
     if its == ours:
         return
@@ -99,10 +98,10 @@ def _check_same_store(its: str, ours: str) -> None:
 
 
 def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str = "") -> Joined:
-    """Ask members at these addresses, one after the other, again and again, until one lets this node join.
+    """Try the members at the `asked` addresses in turn until one admits this node.
 
-    address: where the others reach this node. etcd: the cluster whose keys it uses there; "" if it uses none.
-    Raises errors.Error for a refusal that is final.
+    `address` is this node's advertised address. `etcd` is the ID of the cluster whose etcd keys it uses, or "". Raises
+    errors.Error for a permanent rejection.
     """
     request = json.dumps({"address": address, "zone": zone, "etcd": etcd}).encode()
     told: dict[str, str] = {}
@@ -122,10 +121,7 @@ def join(links: Links, asked: Sequence[str], address: str, zone: str, etcd: str 
 
 
 def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> None:
-    """Return when a learner votes in all groups, which it does as soon as it has caught up.
-
-    check: raises why it never will.
-    """
+    """Promote a learner to voter in all Raft groups, waiting until it has caught up. `check` raises to give up."""
     for group in groups:
         while True:
             check()
@@ -137,7 +133,7 @@ def promote(groups: Sequence[Group], number: int, check: Callable[[], None]) -> 
 
 
 def _endlessly(targets: Sequence[str]) -> Iterator[str]:
-    """Each in turn, with a pause behind the last."""
+    """Cycle through the targets forever, pausing after each round."""
     while targets:
         yield from targets
         time.sleep(_PAUSE_S)

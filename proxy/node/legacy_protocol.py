@@ -1,7 +1,8 @@
 """This module translates for nodes of release 4ef8a8df and earlier, during a rolling upgrade.
 
-They send one SQL statement at a time, with hints as comments, and their errors can be told apart only by their text.
-Hints that they do not know are left out, and for `DataVersion` and `LastScans` they run the text, which tells nothing.
+These legacy nodes send one SQL statement at a time, with hints as comments, and their errors can be distinguished only
+by their text. Hints that they do not know are omitted. For `DataVersion` and `LastScans` they run the SQL text, which
+returns no information.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from duckraft.engine.types import Parameters
 from ..lines import requests
 
 WITH_FRAMES, WITH_ROWS, WITHOUT_ROWS = SERVICES = "session-with-frames", "session-with-rows", "session"
-"""These name the sockets of their sessions, newest first."""
+"""These are the service names of legacy sessions, newest first."""
 
 _AFTER_VERB = {
     Hint.ROWS_LOCKED: " /* rows locked */",
@@ -37,7 +38,7 @@ _REASONS = {
 
 
 def statement_of(request: Request) -> tuple[str, Parameters]:
-    """Return what such a node is sent. Raises ProgrammingError if it would take a client's text for a node's."""
+    """Convert a request to SQL for a legacy node. Raises ProgrammingError if client SQL would pass as internal."""
     if isinstance(request, Call | Handover):
         return request.sql, [request.data]
     sql = request.sql
@@ -53,7 +54,7 @@ def statement_of(request: Request) -> tuple[str, Parameters]:
 
 
 def request_of(sql: str, parameters: Parameters, *, is_from_coordinator: bool) -> Request:
-    """Return what a statement of such a node means. Only a coordinator's comments count."""
+    """Convert a legacy node's statement to a request. Hint comments count only if they come from a coordinator."""
     match sql, parameters:
         case Call.sql, [bytes() as data] if is_from_coordinator:
             return Call(data)
@@ -71,7 +72,7 @@ def request_of(sql: str, parameters: Parameters, *, is_from_coordinator: bool) -
 
 
 def read_line(line: bytes) -> requests.Request | None:
-    """Read a line of the line protocol, with the two fields that such a node may put first."""
+    """Parse a line of the line protocol, including the two fields that a legacy node may put first."""
     request = requests.read_line(line)
     if not isinstance(request, requests.Statements):
         return request
@@ -81,7 +82,7 @@ def read_line(line: bytes) -> requests.Request | None:
 
 
 def add_reason(error: Error) -> None:
-    """Give an error of such a node the fields that it would have today."""
+    """Derive the reason code and catalog version of a legacy node's error from its text."""
     error.reason_code = next(
         (reason for text, reason in _REASONS.items() if error.message.startswith(text)), None
     )

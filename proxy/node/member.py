@@ -1,7 +1,6 @@
-"""A node as a member of its cluster: it founds one, joins one, or comes back to the one that it belongs to.
+"""This module makes a node a cluster member: it bootstraps a cluster, joins one, or rejoins its own.
 
-Promises: what it has begun and not finished when it is killed, it begins anew when it starts again.
-Leaves to others: clients (`process.py`).
+A step that a crash interrupts is restarted on the next start. `process.py` serves the clients.
 """
 
 from __future__ import annotations
@@ -47,9 +46,10 @@ log = logging.getLogger("duckraft.node")
 
 
 class ClusterMember:
-    """Takes part from the moment it is made until `running` is closed.
+    """A `ClusterMember` takes part in the cluster from its creation until `running` is closed.
 
-    prepare: given the links before others can connect. failed: told, by a thread, why the node cannot go on.
+    `prepare` receives the links before other nodes can connect. `failed` is called on another thread with the error
+    that stops the node.
     """
 
     def __init__(
@@ -60,14 +60,14 @@ class ClusterMember:
         prepare: Callable[[Links], None] = lambda _: None,
         failed: Callable[[Error], None],
     ) -> None:
-        """Return when the node belongs to a cluster, however long that takes. Raises errors.Error."""
+        """Block until the node is a cluster member, without a timeout. Raises errors.Error."""
         self._options = options
         self._running = running
         self._tell_failed = failed
         self._failure: Error | None = None
         own = options.advertise or options.listen
         others = [address for address in options.join if address != own]
-        # What is given may still change.
+        # Keep the original sequence if possible, because its contents may still change.
         self._others = others if len(others) < len(options.join) else options.join
         self.directory = running.enter_context(NodeDirectory.open(options.data, options.name))
         self._files = self.directory.path / DATABASE_NAME
@@ -97,7 +97,7 @@ class ClusterMember:
 
     def change_groups(self, change: Change, timeout_s: float) -> None:
         """Change the membership of all Raft groups of the cluster. Raises StoreUnavailableError."""
-        self.coordination.check()  # Where the members are must be changed as well.
+        self.coordination.check()  # The member list in the store must be changeable too.
         for group in (self.data.journal.driver, self.coordination):
             group.change_membership(change, timeout_s)
 
@@ -106,12 +106,12 @@ class ClusterMember:
         self._tell_failed(why)
 
     def _check(self) -> None:
-        """Raise why this node cannot go on, such as its removal: what it waits for may never come then."""
+        """Raise the node's fatal error, such as its removal, to end a wait that might otherwise never finish."""
         if self._failure is not None:
             raise self._failure
 
     def _found(self) -> None:
-        """Begin a cluster with this node alone. Until it is entered as a member, it may begin anew."""
+        """Bootstrap a cluster with only this node. This can start over until the node is recorded as a member."""
         me, options = self.links.me, self._options
         founding.check(self.directory.path, options.source)
         self._forget_attempts(keeps_files=founding.has_files(self.directory.path))
@@ -144,9 +144,9 @@ class ClusterMember:
         log.info("%s joined the cluster", self.links.shown(self._options.name))
 
     def _come_back(self) -> None:
-        """Go on where the node was when it ended."""
+        """Rejoin the node's cluster after a restart."""
         self._check_is_no_copy()
-        # Before this node votes or acknowledges anything.
+        # The marks are needed before this node votes or acknowledges anything.
         places = self.directory.addresses
         others = {places[number] for number in places.keys() - {self.links.me.number}}
         self.high_water.ask(others.union(self._others))
@@ -154,9 +154,9 @@ class ClusterMember:
         self._follow()
 
     def _check_is_no_copy(self) -> None:
-        """Raise OperationalError if the node runs where it was the last time: two that vote as one could lose changes.
+        """Raise OperationalError if this node already runs at its last address. Voting twice could lose commits.
 
-        To be called while this one does not listen, or it would meet itself.
+        Call this before listening, or the process would find itself.
         """
         place = self.directory.addresses[self.links.me.number]
         try:
@@ -171,16 +171,16 @@ class ClusterMember:
                 ) from None
 
     def _follow(self) -> None:
-        """Take part as one of several, with the files that are here or, if there are none, with a copy."""
+        """Start replicating from the local files, first copying them from the primary if there are none."""
         self._coordinate()
-        self._attend()  # Before anything needs an answer: the others may not know where this node is.
+        self._attend()  # This must precede any request, since the peers may not know this node's address.
         if not self._files.exists():
             self.directory.begin_copy()
             others = self.directory.addresses.keys() - {self.links.me.number}
             copy_files(self._files, self.links, sorted(others), self._check)
         self._take_part()
         if self.directory.is_copied:
-            # Until then it goes by who belonged to the group when the copy was taken.
+            # Until it has caught up, the node uses the Raft membership from the time of the copy.
             self.data.catch_up(self._check)
             self.directory.end_copy()
         promote([self.coordination, self.data.journal.driver], self.links.me.number, self._check)
@@ -221,7 +221,7 @@ class ClusterMember:
         )
 
     def _check_same_store(self) -> None:
-        """Raise ProgrammingError (22023) if the node's cluster has its coordination store elsewhere than is said."""
+        """Raise ProgrammingError (22023) if the options name another kind of coordination store than the cluster's."""
         if self.directory.is_member and self.directory.uses_etcd != (self._options.etcd is not None):
             raise ProgrammingError(
                 "this node's cluster uses etcd as its coordination store, but --etcd is not set"
@@ -234,17 +234,17 @@ class ClusterMember:
             )
 
     def _listen(self) -> str:
-        """Take connections of other nodes; where they reach this one."""
+        """Listen for other nodes, and return this node's advertised address."""
         address = self.links.listen(Address.parse(self._options.listen))
         return self._options.advertise or str(address)
 
     def _forget_attempts(self, *, keeps_files: bool = False) -> None:
-        """Remove what is left of attempts to become a member that came to nothing."""
+        """Delete the files left by failed attempts to become a member."""
         for name in (COORDINATION_NAME,) if keeps_files else (COORDINATION_NAME, DATABASE_NAME):
             shutil.rmtree(self.directory.path / name, ignore_errors=True)
         founding.forget_groups(self.directory.path)
 
 
 def set_files_aside(data: Path) -> None:
-    """The files of a node cannot follow the others any more: when it starts again, it takes a copy."""
+    """Set aside database files that can no longer replicate, so that the next start fetches a new copy."""
     base_backup.set_aside(data / DATABASE_NAME)

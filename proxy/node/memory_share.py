@@ -1,7 +1,7 @@
-"""A node's `--memory-limit`, divided equally among its processes: its own, and one for each of its groups.
+"""This module divides a node's `--memory-limit` equally between its main process and its group processes.
 
-Promises: the shares follow the number of processes. A `SET memory_limit` holds until that number changes.
-Leaves to others: counting the processes (`groups/supervisor.py`), telling each the number (`groups/child.py`).
+The shares follow the number of processes, and a `SET memory_limit` lasts until that number changes.
+`groups/supervisor.py` counts the processes, and `groups/child.py` passes the count to each.
 """
 
 from __future__ import annotations
@@ -14,7 +14,10 @@ from duckraft.engine.storage.error_monitor import OUT_OF_MEMORY
 
 
 class MemoryShare:
-    """That of this process, whose DuckDB was opened with the whole limit. processes: how many share it now."""
+    """This is the share of a process whose DuckDB opened with the whole limit.
+
+    `processes` returns the current count.
+    """
 
     def __init__(self, gateway: Gateway, processes: Callable[[], int]) -> None:
         self._gateway = gateway
@@ -24,7 +27,7 @@ class MemoryShare:
         self.adjust()
 
     def adjust(self) -> None:
-        """Give DuckDB its share. While statements use more than that, it is left to a later call."""
+        """Set DuckDB's limit to the current share. If statements are using more, leave that to a later call."""
         divisor, gateway = self._processes(), self._gateway
         if divisor == self._divisor or self._whole_bytes is None:
             return

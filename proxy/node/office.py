@@ -1,12 +1,12 @@
-"""The office of the primary: when this node has it, it hands it over to one that should rather have it.
+"""This module transfers leadership from this node to a better primary.
 
-That may be because a person says so, because this node is drained or comes back from a failure, or because it is not
-well enough to serve.
+That happens on an operator's request, or when this node is drained, is recovering from a failure, or is unhealthy.
 
-A planned failover lets the successor catch up, has new transactions wait until the open ones have ended, and only then
-transfers the leadership. If they do not end soon, the waiting ones go on, and a later attempt waits longer.
-Promises: no transaction is aborted unless it outlasts all attempts, or has written nothing and outlasts `_IDLE_S`.
-Leaves to others: elections (`duckraft.engine.consensus.raft`).
+A planned failover lets the successor catch up, delays new transactions until the open ones have ended, and only then
+transfers leadership. If they do not end soon, the delayed ones proceed, and a later attempt waits longer. No
+transaction is aborted unless it outlasts all attempts, or has written nothing and outlasts `_IDLE_S`.
+
+`duckraft.engine.consensus.raft` runs the elections.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ from .reports import UNWELL, Report, Reports
 _SERVICE = "catch-up"
 _TRY_S = 0.5
 _DRAIN_S = 0.3
-"""How long the first attempts have new transactions wait for open ones."""
+"""The first attempts delay new transactions for this long while the open ones finish."""
 _SHORT_ATTEMPTS = 4
 _IDLE_S = 2.0
 _CAUGHT_UP_S = 0.15
@@ -50,7 +50,7 @@ log = logging.getLogger("duckraft.node")
 
 
 class Office:
-    """As one node has it, or could have it. Any thread may call `hand_over`; one calls `look`, again and again."""
+    """This class manages one node's leadership. Any thread may call `hand_over`, and one calls `look` periodically."""
 
     def __init__(
         self, links: Links, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
@@ -62,7 +62,7 @@ class Office:
         self._reports = reports
         self._detector = detector
         self.is_serving = True
-        """False while this node warms up, and once it is about to stop: nobody hands over to it then."""
+        """This is false while the node warms up or is about to stop, so that it is not handed leadership."""
         self._may_serve_from_s = 0.0
         self._giving_way: threading.Thread | None = None
         self._handing_over = threading.Lock()
@@ -70,16 +70,16 @@ class Office:
         links.serve(_SERVICE, self._answer_catch_up)
 
     def close(self) -> None:
-        """Nothing is handed over any more when this returns. Closing twice is fine."""
+        """Stop handovers, and wait for an automatic one in progress to end. This is idempotent."""
         self._closing.set()
         if self._giving_way is not None:
             self._giving_way.join()
 
     def hand_over(self, to: int | None, timeout_s: float) -> None:
-        """On the primary: have another node take the office. to: None for the best one.
+        """If this node leads, transfer leadership to node `to`, or for None to the best successor.
 
-        Open transactions and the successor get half of the time. Raises OperationalError (55000) if there is nobody,
-        or it did not work.
+        Open transactions and the successor's catch-up get half of the timeout. Raises OperationalError (55000) if there
+        is no successor or the transfer fails.
         """
         began_s = time.monotonic()
         with self._handing_over:
@@ -107,7 +107,7 @@ class Office:
                 until(lambda: is_over() or self._has_caught_up(target, _CAUGHT_UP_S), math.inf)
                 with self._replica.gateway.transactions.lulls.holding(drain_s + _ELECTION_S):
                     until(lambda: is_over() or is_drained(), drain_s, _STEP_S)
-                    # Twice: a transaction may have passed the lull just before it began.
+                    # Check twice, because a transaction may have been admitted just before the quiesce began.
                     if is_over() or (is_drained() and self._has_caught_up(target, drain_s) and is_drained()):
                         self._transfer(target, began_s + timeout_s)
                         return
@@ -126,7 +126,7 @@ class Office:
         return target
 
     def _is_able(self, number: int) -> bool:
-        """Whether a node could take over. Commits are refused during a transfer, even one that fails."""
+        """Return whether a node could take over. Commits are rejected during a transfer, even one that fails."""
         return self._detector.answers(number) and not self._links.is_lost(number)
 
     def _is_serving(self, number: int) -> bool:
@@ -134,7 +134,7 @@ class Office:
         return heard is None or heard.report.is_serving
 
     def _transfer(self, target: int, ends_at: float) -> None:
-        """Return when this node sends transactions to another. Raises OperationalError (55000)."""
+        """Transfer Raft leadership, and wait until this node has stepped down. Raises OperationalError (55000)."""
         driver = self._replica.journal.driver
         while driver.status().leads:
             driver.transfer_leadership(target)
@@ -145,7 +145,7 @@ class Office:
         until(lambda: not self._replica.is_primary, _TRY_S, _STEP_S)
 
     def _has_caught_up(self, target: int, within_s: float) -> bool:
-        """Whether a node applies all that this one has within some time. One of an earlier version is not asked."""
+        """Return whether a node reaches this node's position in time. An older version is assumed to do so."""
         request = json.dumps([self._replica.journal.position, within_s]).encode()
         try:
             return bool(json.loads(b"".join(self._links.ask(target, _SERVICE, request, within_s + _TRY_S))))
@@ -160,18 +160,18 @@ class Office:
         return [json.dumps(has_caught_up and self.is_serving).encode()]
 
     def delay(self, delay_s: float) -> None:
-        """This node comes back from a failure: it takes the office only after so long, if another one can."""
+        """Avoid leadership for `delay_s` after returning from a failure, provided that another node can lead."""
         self._may_serve_from_s = time.monotonic() + delay_s
 
     def look(self, own: Report) -> None:
-        """Give the office up if another node should have it. own: how this node is."""
+        """Step down if another node should be the primary. `own` is this node's current report."""
         self._replica.is_unfit = self._is_unfit(own)
         status = self._replica.journal.driver.status()
         if status.leads and not own.is_primary:
             self._make_way(own, status)
         is_giving_way = self._giving_way is not None and self._giving_way.is_alive()
         if self._replica.is_unfit and own.is_primary and not is_giving_way and self._successor() is not None:
-            # The others are to hear of this node meanwhile.
+            # Use a separate thread, so that this node keeps sending reports meanwhile.
             self._giving_way = start_thread(self._give_way, name="duckraft-hand-over", daemon=True)
 
     def _give_way(self) -> None:
@@ -181,14 +181,14 @@ class Office:
             log.warning("this node should step down as primary but could not: %s", error.message)
 
     def _make_way(self, own: Report, status: Status) -> None:
-        """Elected for having most of the log, this node has much of it still to replay: another one is ready sooner."""
+        """Pass leadership on if this newly elected node has much more log to replay than another node."""
         applied = {number: report.applied for number, report in self._fit(status).items()}
         first = max(applied, key=applied.__getitem__, default=None)
         if first is not None and applied[first] > own.applied + BEHIND_ENTRIES:
             self._replica.journal.driver.transfer_leadership(first)
 
     def _successor(self) -> int | None:
-        """Of the nodes that could be the primary, one that serves, has most of the log, and is the healthiest."""
+        """Return the best eligible successor or None, preferring serving nodes, then longer logs, then health."""
         status = self._replica.journal.driver.status()
         fit = self._fit(status)
         return max(
@@ -198,13 +198,13 @@ class Office:
         )
 
     def _awaits_report(self) -> bool:
-        """Whether a voter follows this node's log but is not known yet, as just after it has joined."""
+        """Return whether a voter follows this node's log but is not known yet, as just after it has joined."""
         status = self._replica.journal.driver.status()
         known = {one.number for one in self._state.members}.intersection(self._reports.heard())
         return any(status.matches.get(number) for number in status.membership.voters - known - {self._me})
 
     def _fit(self, status: Status) -> Mapping[int, Report]:
-        """The others that vote, follow this node's log and may serve, and how they are."""
+        """Return the reports of the other voters that follow this node's log and are eligible to lead."""
         heard = self._reports.heard()
         return {
             member.number: heard[member.number].report
@@ -218,16 +218,16 @@ class Office:
         }
 
     def _is_unfit(self, own: Report) -> bool:
-        """Whether this node should not be the primary, if another one can."""
+        """Return whether this node should leave leadership to another node if possible."""
         is_drained = any(
             one.number == self._me and one.state is MemberState.DRAINING for one in self._state.members
         )
         return is_drained or own.health < UNWELL or time.monotonic() < self._may_serve_from_s
 
     def _open_transactions(self, *, of_writers: bool) -> list[Transaction]:
-        """Those that a failover would disturb. The snapshot of a distributed query is not: the query starts again.
+        """Return the transactions that a failover would disturb. Distributed queries just restart, and do not count.
 
-        of_writers: only those that have written or locked something, and are not prepared.
+        With `of_writers`, return only those that have written or locked something and are not prepared.
         """
         transactions = self._replica.gateway.transactions
 

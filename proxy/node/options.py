@@ -1,4 +1,4 @@
-"""What a node is started with. Apart from what it does with that, so that a wrong option is told at once."""
+"""This module defines a node's startup options. It is separate so that invalid options are reported quickly."""
 
 from __future__ import annotations
 
@@ -18,10 +18,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class EtcdOptions:
-    """The etcd that a cluster uses as its coordination store.
+    """These options select the etcd that a cluster uses as its coordination store.
 
-    end_points: URLs of its members. prefix: what all keys of the cluster begin with. authority, certificate, key: PEM
-    files for `https`, as in `tls.client_context`. user, password_file: who logs in; None where nobody has to.
+    `end_points` are the URLs of its members, and `prefix` starts all of the cluster's keys. `authority`, `certificate`
+    and `key` are PEM files for `https`, as in `tls.client_context`. `user` and `password_file` are None if etcd needs
+    no login.
     """
 
     end_points: tuple[str, ...]
@@ -35,14 +36,18 @@ class EtcdOptions:
 
 @dataclass(frozen=True, slots=True)
 class MemberOptions:
-    """What a member is started with.
+    """These options configure a cluster member.
 
-    data: the directory of everything that it keeps. listen: where other nodes connect; advertise: where they reach it,
-    if that is another address. join: members of the cluster that a new node joins; none to found one. Who gives a list
-    may change it while the node looks for the others. secret_file: what all nodes share; None for the one in the data
-    directory. tls: what nodes encrypt with. etcd: where the coordination store is; None: with the nodes themselves.
-    shards: of a new database. threads, memory_limit: of DuckDB. cluster: the id of the cluster that a new node founds;
-    None for any. source: the directory of a database, with a copy of which it founds that; None for an empty one.
+    - `data` is the data directory.
+    - `listen` is the address for other nodes, and `advertise` the one that they use, if it differs.
+    - `join` lists members of the cluster to join, or is empty to bootstrap one. The caller may update the list while
+      the node is looking for them.
+    - `secret_file` has the cluster's shared secret. None means the file in the data directory.
+    - `tls` encrypts the traffic between nodes.
+    - `etcd` selects an external coordination store. None means the built-in one.
+    - `shards` applies to a new database, and `threads` and `memory_limit` to DuckDB.
+    - `cluster` is the ID for a new cluster, or None to generate one.
+    - `source` is a database directory that a new cluster starts as a copy of, or None for an empty database.
     """
 
     name: str
@@ -63,11 +68,11 @@ class MemberOptions:
 
 @dataclass(frozen=True, slots=True)
 class NodeOptions:
-    """What a node is started with.
+    """These options configure a node's process.
 
-    group_program: the command that runs a node of a group beside this one, as `groups/child.py` says; none: this node
-    knows no groups. processes: in the process of a group, how many processes its node has now. forks: starts the
-    same program faster, and with less memory.
+    `group_program` is the command that runs a group's process (see `groups/child.py`). If it is empty, the node has no
+    groups. `forks` starts the same program faster and with less memory. In a group's process, `processes` returns how
+    many processes its node currently has.
     """
 
     member: MemberOptions

@@ -1,7 +1,6 @@
-"""How the nodes of a cluster are, as one of them has heard it: the rows of SHOW NODES and SHOW REPLICAS.
+"""This module computes the rows of SHOW NODES and SHOW REPLICAS from one node's view of the cluster.
 
-Leaves to others: hearing it (`reports.py`, `failure_detector.py`), showing it
-(`duckraft.engine.admin.system_tables`).
+`reports.py` and `failure_detector.py` supply the data, and `duckraft.engine.admin.system_tables` presents it.
 """
 
 from __future__ import annotations
@@ -17,14 +16,14 @@ from .reports import primary_among
 
 
 class Overview:
-    """Of one node. Safe for threads."""
+    """An `Overview` summarizes the reports that one node has received. It is thread-safe."""
 
     def __init__(self, replica: Replica, duties: Duties) -> None:
         self._replica = replica
         self._duties = duties
 
     def nodes(self) -> Sequence[NodeState]:
-        """The members, by name."""
+        """Return the state of each member, sorted by name."""
         heard, state = self._duties.reports.heard(), self._duties.state
         coordinator, primary = self._duties.coordinator(), self._duties.vacancy.primary()
 
@@ -51,7 +50,7 @@ class Overview:
         return sorted(map(of, state.members), key=lambda node: node.name)
 
     def replicas(self) -> Sequence[ReplicaState]:
-        """The replica of each member, by name."""
+        """Return the state of each member's replica, sorted by name."""
         reports, detector = self._duties.reports, self._duties.detector
         heard, membership = reports.heard(), self._replica.journal.driver.status().membership
         primary, latest = self._duties.vacancy.primary(), primary_among(heard)

@@ -1,4 +1,4 @@
-"""Free ports that a server of this machine can keep."""
+"""This module finds free ports that a local server can keep across restarts."""
 
 from __future__ import annotations
 
@@ -10,23 +10,27 @@ from contextlib import ExitStack
 from duckraft.engine.errors import OperationalError
 
 LOWEST, HIGHEST = 20_000, 32_000
-"""Below those that systems give to connections. In one of these a client that tries again and again to reach a server
-that is down would at some time be connected with itself, and the server could not come back."""
+"""This range is below the ephemeral ports.
+
+On an ephemeral port, a client that keeps retrying a stopped server would eventually connect to itself, and the server
+could not restart.
+"""
 
 
 def resolved(host: str) -> tuple[socket.AddressFamily, str]:
-    """The family and the address at which to listen for an address or a name; IPv4 if it has both. Raises OSError."""
+    """Resolve a host to the family and address to listen on, preferring IPv4. Raises OSError."""
     found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     family, *_, place = min(found, key=lambda one: one[0] != socket.AF_INET)
-    return family, host if ":" in host else str(place[0])  # As it was given, an address keeps its zone.
+    # An IPv6 literal is returned as given, to keep its zone.
+    return family, host if ":" in host else str(place[0])
 
 
 def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ()) -> list[int]:
-    """So many different ports on which nobody listens. but: those that somebody will. Raises OSError, too."""
+    """Return `count` distinct free ports that are not in `but`. Raises OperationalError or OSError."""
     found: list[int] = []
     family, address = resolved(host)
     with ExitStack() as held:
-        # From anywhere, so that those who look at the same time seldom find the same.
+        # The order is random, so that concurrent callers rarely pick the same port.
         for port in random.sample(range(LOWEST, HIGHEST), HIGHEST - LOWEST):
             if len(found) == count:
                 return found
@@ -43,7 +47,7 @@ def free_ports(count: int, host: str = "127.0.0.1", *, but: Container[int] = ())
 
 
 def is_free(port: int, host: str) -> bool:
-    """Whether nobody listens there, so that a server could. Raises OSError for a name without an address."""
+    """Return whether a server could listen on a port. Raises OSError if the host cannot be resolved."""
     family, address = resolved(host)
     with socket.socket(family) as one:
         one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)

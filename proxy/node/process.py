@@ -1,9 +1,9 @@
-"""The process of a node: a member of a cluster, and the clients that it serves.
+"""This module runs a node's process, which is both a cluster member and a server for clients.
 
-Promises: what was started is closed again, in the opposite order, however it ends. A node that has to take the database
-of another one, or had no room on its disk, starts again by itself, at the same addresses. One that is stopped in order
-hands its offices over first.
-Leaves to others: the member (`member.py`), clients (`duckraft.proxy.serving`), options (`shell`).
+Components are always closed in reverse order of their start. A node that needs a new copy of the database, or whose
+disk was full, restarts itself at the same addresses. A node that stops gracefully hands over its leadership first.
+
+See `member.py` for membership, `duckraft.proxy.serving` for clients, and `shell` for the options.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ from .sessions import NodeSessions
 
 _HAND_OVER_S = 6.0
 _LEADER_S = 0.4
-"""Longer than a heartbeat takes to come, and shorter than an election."""
+"""This is longer than a heartbeat takes to arrive, and shorter than an election."""
 _ROOM_S = 10.0
 _SPREAD_S = 2.0
 _MEMORY_S = 2.0
@@ -68,8 +68,11 @@ _PRELOADED = (
     "transactions",
 )
 SWITCH_S = 0.0005
-"""After how long a busy thread of Python lets another one run. A commit goes through many short steps on several nodes:
-with Python's 5 ms, one busy session lengthens a round trip between nodes from 1 to 25 ms in one case of twenty."""
+"""This is Python's thread switch interval in a node.
+
+A commit takes many short steps on several nodes. With the default of 5 ms, one busy session lengthens one in twenty
+round trips between nodes from 1 ms to 25 ms.
+"""
 
 log = logging.getLogger("duckraft.node")
 
@@ -82,9 +85,9 @@ def preload() -> None:
 
 
 def run_node(options: NodeOptions, announce: Announce) -> bool:
-    """Run a node until a signal or a statement ends it; whether that was RESTART.
+    """Run a node until a signal or statement stops it, and return whether that was RESTART.
 
-    The main thread calls it. Raises errors.Error.
+    Call this on the main thread. Raises errors.Error.
     """
     prepare_process(options.clients)
     sys.setswitchinterval(SWITCH_S)
@@ -105,7 +108,7 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
             has_served = has_served or any(addresses.values())
             if error.sqlstate != _DISK_FULL or not has_served:
                 raise
-            # DuckDB had no room for a checkpoint, and has to be started again. What was committed is in the log.
+            # A checkpoint filled the disk, so DuckDB must restart. The commits are safe in the Raft log.
             log.warning("restarting in %g s: %s", _ROOM_S, error.message)
             time.sleep(_ROOM_S)
         if any(addresses.values()):
@@ -116,7 +119,7 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
 
 
 def _run(options: NodeOptions, announce: Announce) -> bool:
-    """Run it once."""
+    """Assemble the node and run it until it stops. Return whether a restart was requested."""
     ending = Ending()
     with ExitStack() as running:
         sessions: list[NodeSessions] = []
@@ -160,13 +163,13 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             running.callback(lambda: member.data.database.close_tasks())
             tasks = Repeating("tasks", member.data.database.resume_tasks, _TASKS_S)
             running.callback(tasks.close)
-            duties.watchers.append(tasks.wake)  # Statements may be waiting at the fence of one.
+            duties.watchers.append(tasks.wake)  # Statements may be waiting at a task's fence.
             note = partial(duties.events.note, "balancing", options.member.name)
             running.callback(Balancer(member.data.database, note).close)
         else:
             archiving[0].know(member.data.replica.gateway)
             serve_condition(member.links, member.data.replica.gateway)
-            member.data.replica.gateway.alerts.close()  # The metadata group has rules about the others.
+            member.data.replica.gateway.alerts.close()  # The metadata group's rules cover the other groups.
             warm_up(member.data.database, allows_files=options.clients.allow_files)
 
         def begin(server: Server) -> None:
@@ -176,7 +179,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             duties.notice_change()
 
         def end() -> None:
-            """Hand over what this node does for the others."""
+            """Hand over leadership of the database and the coordination store before a graceful stop."""
             if ending.reason is None:
                 duties.office.is_serving = False
                 duties.notice_change()
@@ -195,14 +198,14 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
 
 
 def _is_restarted(member: ClusterMember) -> bool:
-    """Whether the node was stopped in order, and others have kept the cluster running: they can serve its clients."""
+    """Return whether the node was stopped cleanly while other nodes kept running, and can serve its clients."""
     driver, me = member.data.journal.driver, member.links.me.number
     was_stopped = member.has_come_back and not member.directory.has_failed
     return was_stopped and until(lambda: driver.status().leader not in (None, me), _LEADER_S)
 
 
 def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> Duties:
-    """Have the database know its cluster, and the node do its part in it."""
+    """Connect the database to its cluster, and start and return the node's background tasks."""
     coordination, replica = member.coordination, member.data.replica
     configuration = ClusterConfiguration(coordination.store)
     duties = Duties(
@@ -230,7 +233,7 @@ def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> D
 
 
 def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreading: Spreading) -> NodeGroups:
-    """Have the node keep its part of the groups."""
+    """Start managing this node's part of the replication groups."""
     replica = member.data.replica
     return NodeGroups(
         member.links.me,
@@ -243,7 +246,7 @@ def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreadi
 
 
 class Ending:
-    """Ends the process in order if a part of it fails, or for a restart. Any thread may call `fail` and `restart`."""
+    """This class stops the process gracefully on a failure or restart. Any thread may call `fail` and `restart`."""
 
     def __init__(self) -> None:
         self.reason: Error | None = None
@@ -252,7 +255,7 @@ class Ending:
 
     @property
     def restarts(self) -> bool:
-        """Whether the program is to run again. A signal that comes meanwhile ends it for good."""
+        """Return whether the program should run again. A signal during the shutdown cancels the restart."""
         return self._is_restarting and self._server is not None and not self._server.was_signaled
 
     def restart(self) -> None:
@@ -263,13 +266,13 @@ class Ending:
         self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
 
     def fail(self, reason: Error) -> None:
-        """Have the clients leave, and `run_node` deal with this."""
+        """Stop the server, and leave the error for `run_node` to handle."""
         self.reason = reason
         if self._server is not None:
             self._server.loop.call_soon_threadsafe(self._server.ask_to_stop)
 
     def begin(self, server: Server) -> None:
-        """There is a server now. In its event loop."""
+        """Register the server once it exists. Runs in its event loop."""
         self._server = server
         if self.reason is not None:
             server.ask_to_stop()

@@ -1,4 +1,4 @@
-"""The messages of a Raft group, on a channel of the links (`duckraft.engine.consensus.raft.driver.Transport`)."""
+"""This module implements `duckraft.engine.consensus.raft.driver.Transport` on a channel of the node links."""
 
 from __future__ import annotations
 
@@ -13,18 +13,18 @@ log = logging.getLogger("duckraft.node")
 
 
 class RaftChannel:
-    """That of one group."""
+    """A `RaftChannel` carries the messages of one Raft group."""
 
     def __init__(self, links: Links, channel: int) -> None:
         self._links = links
         self._channel = channel
 
     def send(self, to: int, message: bytes, *, in_order: bool) -> None:
-        """Have a message arrive, or not."""
+        """Send a message on a best-effort basis."""
         self._links.send(to, self._channel, message, in_order=in_order)
 
     def deliver_to(self, receive: Callable[[bytes], None]) -> None:
-        """From now on, give what comes to this server of the group."""
+        """Deliver the channel's incoming messages to `receive` from now on."""
 
         def take(sender: int, message: bytes) -> None:
             try:

@@ -1,12 +1,11 @@
-"""Queries that several nodes read: this one asks others for parts, and answers them.
+"""This module spreads a query's reads over several replicas, and serves such reads for other nodes.
 
-A part is a request whose answer is made as it is read: a batch of rows is an Arrow stream of its own, and an empty
-piece says that the query still runs. Whoever hangs up stops it.
+Each part is a request with a streamed response. Every batch is a separate Arrow stream, and an empty piece means that
+the query is still running. Disconnecting cancels it. A slow reader slows the sender down, so memory is bounded, and
+snapshots held for a lost node are soon released.
 
-Promises: who reads slowly slows the other node down, in bounded memory. What others keep for a node that is lost they
-soon give up.
-Leaves to others: snapshots at a mark (`duckraft.engine.executor.queries.replica_snapshots`), who reads what (`spread`
-beside it), compression (`links/requests.py`).
+`duckraft.engine.executor.queries.replica_snapshots` takes snapshots at a log mark, `spread` in the same package assigns
+the shards, and `links/requests.py` compresses the data.
 """
 
 from __future__ import annotations
@@ -35,18 +34,18 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 CHANNEL = 4
-"""Of messages that name a mark whose snapshots are not needed any more."""
+"""Messages on this channel name a mark whose snapshots can be released."""
 _PLACE_MARK, _HOLD, _READ = "place-mark", "hold-snapshots", "read-part"
 _ASK_S = 5.0
 _SIGN_S = 5.0
-"""How often a node that keeps snapshots tries whether the other one is still there."""
+"""A node that holds snapshots checks at this interval that the requester is still connected."""
 _SILENT_S = 1.0
 _BEHIND_S = 0.5
-"""A node that was not heard from for so long, or is so far behind, would keep a query waiting."""
+"""A node that has been silent or is lagging for this long is not used, since it would delay the query."""
 
 
 class NodeReads:
-    """Of one node, whose replica runs. Safe for threads."""
+    """This class sends and serves replica reads for a node with a running replica. It is thread-safe."""
 
     def __init__(self, links: Links, replica: Replica, duties: Duties) -> None:
         self._links = links
@@ -58,10 +57,10 @@ class NodeReads:
         links.on_message(CHANNEL, lambda _, mark: replica.marked.give_up(mark.decode()))
 
     def readers(self) -> tuple[Sequence[Reader], Balancer]:
-        """The nodes that can read now, this one first, and how to deal shards to them."""
+        """Return the nodes that can serve reads, this one first, and the policy for assigning shards to them."""
         settings, reports = self._duties.state.settings, self._duties.reports
         heard, now_s = reports.heard(), time.monotonic()
-        may_help = self._primary() is not None  # Without one there are no marks.
+        may_help = self._primary() is not None  # Only a primary can place marks.
         found = []
         for member in self._duties.state.members:
             last = heard.get(member.number)
@@ -78,7 +77,7 @@ class NodeReads:
                 and lag_s < _BEHIND_S
             )
             if is_here or is_fit:
-                running = max(0, report.running - is_here)  # Without the statement that asks.
+                running = max(0, report.running - is_here)  # Do not count the calling statement.
                 health = max(1, report.health)
                 host = member.address.rpartition(":")[0]
                 found.append(
@@ -87,7 +86,7 @@ class NodeReads:
         return sorted(found, key=lambda one: one.number != self._links.me.number), settings.read_balancer
 
     def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
-        """Put a mark into the cluster's log, and return its name when it had its turn here."""
+        """Append a mark to the Raft log, and return its name once this node has reached it and run the callback."""
         name = secrets.token_hex(8)
 
         def put() -> None:
@@ -103,18 +102,18 @@ class NodeReads:
         return name
 
     def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
-        """Have a node keep its snapshots of a mark until what this returns is called."""
+        """Make a node hold its snapshots at a mark, and return the function that releases them."""
         answer = self._links.ask(node, _HOLD, json.dumps([mark, timeout_s]).encode(), timeout_s + _ASK_S)
         next(answer)
 
         def let_go() -> None:
             self._links.send(node, CHANNEL, mark.encode())
-            answer.close()  # Should the message be lost, the other node notices this.
+            answer.close()  # If the message is lost, the other node notices the disconnect.
 
         return let_go
 
     def read(self, node: int, mark: str, shard: int, query: bytes) -> Generator[pa.RecordBatch | None]:
-        """The rows of a query on a node's snapshot of a shard, and None now and then while there are none yet."""
+        """Yield a query's batches from a node's snapshot of a shard, and None periodically while it has none."""
         request = json.dumps([mark, shard]).encode() + b"\n" + query
         with closing(self._links.ask(node, _READ, request, _ASK_S)) as answer:
             for piece in answer:
@@ -126,7 +125,7 @@ class NodeReads:
     def _primary(self) -> int | None:
         return self._replica.journal.driver.status().leader
 
-    # What other nodes ask.
+    # Handlers for requests from other nodes.
 
     def _answer_place_mark(self, _: Peer, request: bytes) -> Iterable[bytes]:
         name, data = request.split(b"\n", 1)

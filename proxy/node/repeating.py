@@ -1,4 +1,4 @@
-"""This module repeats a task in a thread until that is closed."""
+"""This module runs a task periodically in a background thread."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ log = logging.getLogger("duckraft.node")
 
 
 class Repeating:
-    """A thread that does something at intervals, until `close`. It logs errors and continues.
+    """This thread calls `work` at intervals until `close`. It logs errors and continues.
 
-    interval_s: may be changed at any time, and applies from the next wait.
+    `interval_s` may be changed at any time, and applies from the next wait.
     """
 
     def __init__(self, what: str, work: Callable[[], object], interval_s: float) -> None:
@@ -26,11 +26,11 @@ class Repeating:
         self._thread = start_thread(self._run, name=f"duckraft-{what}", daemon=True)
 
     def wake(self) -> None:
-        """Do it now, or once more if it is being done."""
+        """Run the task now, or once more if it is already running."""
         self._due.set()
 
     def close(self) -> None:
-        """End it. Closing twice is fine."""
+        """Stop the thread and wait for it. This is idempotent."""
         self._is_closing = True
         self.wake()
         self._thread.join()
@@ -42,5 +42,5 @@ class Repeating:
             try:
                 if not self._is_closing:
                     self._work()
-            except Exception:  # What it does matters more than one time that it could not be done.
+            except Exception:  # One failure must not end the task.
                 log.exception("%s failed and will be retried", self._what)

@@ -1,7 +1,7 @@
-"""What the nodes of a cluster tell each other of themselves, a few times a second, so that any of them can tell it.
+"""This module exchanges status reports a few times a second, so that every node knows the state of all nodes.
 
-Promises: what `heard` gives is as old as `heard_s` says; only `catalog_formats` waits for another node.
-Leaves to others: what follows from it (`cluster.py`, `office.py`, `events.py`).
+`heard` returns cached reports with their arrival times. Only `catalog_formats` waits for another node. `cluster.py`,
+`office.py` and `events.py` act on the reports.
 """
 
 from __future__ import annotations
@@ -24,32 +24,37 @@ CHANNEL = 3
 INTERVAL_S, IDLE_INTERVAL_S = 0.2, 0.5
 """Reports are the only heartbeats between two nodes while their Raft logs are quiescent."""
 PROTOCOL_VERSION = 2
-"""What a node understands beyond the first release. 2: Quiesce."""
+"""This is the version of the protocol between nodes. Version 2 adds Quiesce."""
 _FIRST_REPORT_S = 3.0
 _HISTORY_S = 600.0
 _BEHIND_S, _HANGS_S = 2.0, 10.0
-"""Loads wait for a replica that is so far behind; one that is farther behind hangs, and holds nobody up."""
+"""Loads wait for a replica whose lag is between these bounds. Beyond them it counts as hung, and delays nothing."""
 UNWELL = 50
-"""A node of less health should serve nobody, if another one can."""
+"""A node whose health is below this should not serve if another node can."""
 _CLOCK = "clock"
-"""When a report was sent, in seconds since 1970."""
+"""This field of a report has the Unix time at which it was sent."""
 
 log = logging.getLogger("duckraft.node")
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """A node about itself.
+    """A `Report` is the status that a node publishes about itself.
 
-    is_primary: whether it takes changes. term: of the primary that it knows. position: up to where it has the log;
-    applied: up to where it shows it. behind_bytes: if it is the primary, what each other node lacks of the log, by
-    number. health: from 0 to 100; ailments: why it is not 100. version: of the program. threads: of its DuckDB.
-    running: how many statements run there. is_full: whether it takes nothing for want of room on its disk. started_at:
-    when it has opened its database, in seconds since 1970. duckdb: the version of its DuckDB. marks: how far its logs
-    have come (`high_water.py`). has_leader: whether it hears a leader of the log, or is it; older versions do not say.
-    operations_version: the newest version of WAL operations that it can replay. protocol_version: its
-    `PROTOCOL_VERSION`. delay_s: the longest that its threads have lately had to wait for a processor. is_serving: as
-    `Office.is_serving`. catalog_format: the newest that it can read; 0 from versions that do not report it.
+    - `version` and `duckdb` are its duckraft and DuckDB versions.
+    - `is_primary` means that it accepts writes, and `term` is the latest Raft term that it knows.
+    - `position` is the end of its log, and `applied` the position that it has applied.
+    - `health` ranges from 0 to 100, and `ailments` lists the problems that lower it.
+    - `behind_bytes` has, on the primary, the log bytes that each other node lacks, by node number.
+    - `threads` is DuckDB's thread count, and `running` the number of running statements.
+    - `is_full` means that it rejects writes because its disk is full.
+    - `started_at` is the Unix time at which it opened its database.
+    - `marks` are the high-water marks of its logs (`high_water.py`).
+    - `has_leader` means that it is the Raft leader or hears from one. Older versions do not report this.
+    - `operations_version` is the newest version of WAL operations that it can replay.
+    - `protocol_version` is its `PROTOCOL_VERSION`, and `is_serving` its `Office.is_serving`.
+    - `delay_s` is the longest that its threads have recently waited for a CPU.
+    - `catalog_format` is the newest format that it can read, or 0 from versions that do not report it.
     """
 
     name: str
@@ -80,7 +85,7 @@ _FIELDS = tuple(one.name for one in fields(Report))
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """A report, when it came (`time.monotonic`), and by how much the clock there was ahead of the one here."""
+    """This is a report with its arrival time (`time.monotonic`), and how far the sender's clock was ahead."""
 
     report: Report
     heard_s: float
@@ -88,28 +93,28 @@ class Heard:
 
 
 def primary_among(heard: Mapping[int, Heard]) -> int | None:
-    """The node that is the primary by these reports, if one is. One that was it says so until it hears of the next."""
+    """Return the node that claims to be primary in the highest term, or None. A deposed one may still claim it."""
     terms = {number: one.report.term for number, one in heard.items() if one.report.is_primary}
     return max(terms, key=terms.__getitem__, default=None)
 
 
 class Reports:
-    """Those of this node go out, those of others come in. own: makes the present one of this node."""
+    """This class sends this node's reports and collects those of the others. `own` builds the current report."""
 
     def __init__(self, links: Links, own: Callable[[], Report]) -> None:
         self._links = links
         self._own = own
         self._heard: dict[int, Heard] = {}
         self._history: deque[tuple[float, int]] = deque()
-        """When the primary had reached which position, as far as was heard."""
+        """These (time, position) pairs record the primary's reported progress."""
         self._term = 0
-        """Of the latest primary that was heard."""
+        """This is the term of the latest known primary."""
         self._awaited: set[int] = set()
         self._arrival = threading.Condition()
         links.on_message(CHANNEL, self._receive)
 
     def exchange(self, others: set[int]) -> Report:
-        """Tell these nodes how this one is; returns what was told."""
+        """Send this node's report to the nodes in `others`, and return it."""
         own = self._own()
         self._note(self._links.me.number, own)
         message = json.dumps({name: getattr(own, name) for name in _FIELDS} | {_CLOCK: time.time()}).encode()
@@ -120,11 +125,11 @@ class Reports:
         return own
 
     def heard(self) -> Mapping[int, Heard]:
-        """The last report of each node, by number; this one's own among them."""
+        """Return the latest report of each node, including this one, by node number."""
         return dict(self._heard)
 
     def all_replay(self, numbers: Iterable[int], version: int) -> bool:
-        """Whether each of these nodes has reported that it can replay this version of WAL operations."""
+        """Return whether each of these nodes has reported that it can replay this version of WAL operations."""
         heard = self.heard()
         return all(
             number in heard and heard[number].report.operations_version >= version for number in numbers
@@ -144,7 +149,7 @@ class Reports:
         return {one: heard[one].report.catalog_format if one in heard else None for one in numbers}
 
     def lag_s(self, applied: int) -> float | None:
-        """For how long the primary has had what a replica lacks that shows the log up to here; None if unknown."""
+        """Return the lag of a replica that has applied the log up to `applied`, or None if it is unknown."""
         history = list(self._history)
         if not history:
             return None
@@ -152,7 +157,7 @@ class Reports:
         return 0.0 if lacked_s is None else time.monotonic() - lacked_s
 
     def falls_behind(self, number: int) -> bool:
-        """Whether loads should wait for the replica of a node, by its last report."""
+        """Return whether loads should wait for a node's replica, according to its last report."""
         heard = self._heard.get(number)
         return heard is not None and _BEHIND_S < (self.lag_s(heard.report.applied) or 0.0) < _HANGS_S
 
@@ -174,10 +179,10 @@ class Reports:
             self._heard[number] = Heard(report, now_s, ahead_s)
             self._arrival.notify_all()
         if not report.is_primary or report.term < self._term:
-            return  # One that was the primary says so until it hears of the next.
+            return  # A deposed primary claims the role until it learns of its successor.
         self._term = report.term
         while self._history and self._history[-1][1] > report.position:
-            self._history.pop()  # The primary before had more, of which nothing came.
+            self._history.pop()  # The previous primary had entries that were never committed.
         if not self._history or self._history[-1][1] < report.position:
             self._history.append((now_s, report.position))
             while self._history[0][0] < now_s - _HISTORY_S:

@@ -1,7 +1,6 @@
-"""The secret by which the nodes of a cluster know each other, in a file.
+"""This module reads and creates the shared secret with which a cluster's nodes authenticate each other.
 
-Promises: a file that others than its owner may read is refused.
-Leaves to others: how nodes prove that they have the secret (`links/handshake.py`).
+A file that other users can access is rejected. `links/handshake.py` proves knowledge of the secret.
 """
 
 from __future__ import annotations
@@ -18,9 +17,9 @@ SECRET_NAME = "secret"
 
 
 def read_secret(directory: Path, file: Path | None, *, makes: bool) -> bytes:
-    """What the nodes of the cluster share: what is in the file, else in the directory. Raises OperationalError.
+    """Read the cluster secret from `file`, or for None from the data directory. Raises OperationalError.
 
-    makes: whether there shall be a new one in the directory if there is none.
+    With `makes`, a secret that is missing from the data directory is generated.
     """
     path = file or directory / SECRET_NAME
     if not path.exists():
@@ -38,7 +37,7 @@ def read_secret(directory: Path, file: Path | None, *, makes: bool) -> bytes:
 
 
 def read_own_file(path: Path, what: str) -> bytes:
-    """What is in a file that its owner alone may read, without blanks and marks around it. Raises OperationalError."""
+    """Read an owner-only file, stripping a byte order mark and outer whitespace. Raises OperationalError."""
     try:
         mode, content = path.stat().st_mode, path.read_bytes().removeprefix(codecs.BOM_UTF8).strip()
     except OSError as error:
@@ -51,7 +50,7 @@ def read_own_file(path: Path, what: str) -> bytes:
 
 
 def make_secret(path: Path) -> None:
-    """Write a new secret, for its owner alone. It is there as a whole or not at all. Raises OSError."""
+    """Atomically write a new secret to an owner-only file. Raises OSError."""
     new = path.with_name(f"{path.name}.new")
     new.unlink(missing_ok=True)
     descriptor = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

@@ -1,13 +1,14 @@
-"""Sessions that one node opens at another for its clients: typed requests, framed by the line protocol.
+"""This module lets a node open sessions on another for its clients, with typed requests over the line protocol.
 
-    sessions = NodeSessions(links)             # both nodes
-    sessions.serve(server)                     # there, once its server runs
-    session = sessions.open(2, client, 10.0)   # here; used like one of the embedded database
+    sessions = NodeSessions(links)             # on both nodes
+    sessions.serve(server)                     # on the remote node, once its server runs
+    session = sessions.open(2, client, 10.0)   # on this node; used like an embedded session
 
-Promises: the session works for the same client, who has logged in once; its user's rights are looked at there as here.
-A node trusts the others in that, which have proved that they belong to the cluster. Rows that a statement there reads
-go ahead of it, are streamed into it (`LoadStream`), or are fetched from third nodes (`exchange.py`).
-Leaves to others: what is sent there (`duckraft.engine.executor`), the connections (`links`).
+The remote session acts for the same client, who logs in only once, and checks that user's privileges as usual. Nodes
+trust each other about the client's identity, because they have proved their membership. Rows that a remote statement
+reads are uploaded before it, streamed into it (`LoadStream`), or fetched from third nodes (`exchange.py`).
+
+`duckraft.engine.executor` decides what to send, and `links` provides the connections.
 """
 
 from __future__ import annotations
@@ -62,48 +63,48 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 _SERVICES = ("session-with-requests", *legacy_protocol.SERVICES)
-"""The names of the socket, newest first. There is no greeting: the name that a node accepts says what it supports."""
+"""These are the service names, newest first. There is no greeting: the accepted name shows what a node supports."""
 _NOTHING = Execute("SELECT 1")
 _SHORT_BYTES = 1 << 16
 _STARTED_S = 10.0
-"""How long a client of another node waits for this node's server, which may be about to start."""
+"""An incoming session waits this long for this node's server, which may still be starting."""
 _LOAD_WINDOW_BYTES = 3 << 20
-"""Less than `Limits.inbox_bytes`: a stalled load waits for a reply, and its cancel request is still read."""
+"""This is below `Limits.inbox_bytes`, so a stalled load waits for a reply and its cancel request is still read."""
 _LINE_BYTES_MAX = 256 << 20
-"""Clients of PostgreSQL send longer statements than those of the line protocol may."""
+"""The limit is raised because PostgreSQL clients may send longer statements than line protocol clients."""
 
 
 class NodeSessions:
-    """Those of one node, in both directions. Any thread may call its methods."""
+    """This class manages a node's outgoing and incoming sessions. Any thread may call its methods."""
 
     def __init__(self, links: Links) -> None:
         self._links = links
         self._released: dict[str, Session] = {}
-        """By their secrets, the sessions that pass from one connection to another."""
+        """These sessions are being handed from one connection to another, and are keyed by their secrets."""
         self.exchange = Exchange(links)
         self._server: Future[Server] = Future()
         self._opened: dict[int, weakref.WeakSet[NodeSession]] = {}
-        """Those at other nodes, by the node's number."""
+        """These are the outgoing sessions, by node number."""
         for service in _SERVICES:
             links.serve_sockets(service, self._take)
 
     def serve(self, server: Server) -> None:
-        """From now on others get sessions on the database of this server, until it stops."""
+        """Accept sessions from other nodes on this server's database, until the server stops."""
         self._server.set_result(server)
 
     def open(self, node: int, client: Client, timeout_s: float) -> NodeSession:
-        """A session at another node, which runs what is sent there or refuses it: it never sends anything on.
+        """Open a session on another node, which runs or rejects each statement but never forwards it.
 
         Raises OperationalError (57P03, retryable) if that node cannot be reached.
         """
         return self.open_as_its_own(node, replace(client, node=self._links.me.name), timeout_s)
 
     def open_as_its_own(self, node: int, client: Client, timeout_s: float) -> NodeSession:
-        """As `open`, but a session like those of the other node's own clients, who need not know the primary."""
+        """Open a session like `open`, but as one of that node's own clients, which need not know the primary."""
         told = asdict(client)
-        del told["role"]  # It follows as a setting, since it can change.
+        del told["role"]  # The role can change, so it is sent later as a setting.
         if client.identity == client.user.lower():
-            del told["identity"]  # Nodes of earlier versions know no other one, nor this field.
+            del told["identity"]  # Older nodes assume this identity, and do not know the field.
         if not client.is_reader:
             del told["is_reader"]
         try:
@@ -127,23 +128,23 @@ class NodeSessions:
         return session
 
     def _connect(self, node: int, argument: bytes, timeout_s: float) -> tuple[socket.socket, str]:
-        """The newest kind of socket that a node knows, and its name. Raises errors.Error."""
+        """Connect to the newest service that a node supports, and return the socket and name. Raises errors.Error."""
         for service in _SERVICES[:-1]:
-            with suppress(ProgrammingError):  # It does not know this name.
+            with suppress(ProgrammingError):  # The node does not know this service.
                 return self._links.open_socket(node, service, argument, timeout_s), service
         return self._links.open_socket(node, _SERVICES[-1], argument, timeout_s), _SERVICES[-1]
 
     def has_some(self, node: int) -> bool:
-        """Whether there are open ones at a node."""
+        """Return whether this node has open sessions on another node."""
         return not all(session.was_closed for session in list(self._opened.get(node, ())))
 
     def give_up(self, node: int) -> None:
-        """Nobody is to wait for this node any longer: its sessions end as if the connection were lost."""
+        """Close all sessions on a node as if their connections were lost, so that nothing waits for it."""
         for session in list(self._opened.pop(node, ())):
             session.close()
 
     def _take(self, peer: Peer, argument: bytes, connected: socket.socket) -> None:
-        """A socket has come, for one session. In a worker."""
+        """Accept an incoming socket for one session. Runs in a worker."""
         told = json.loads(argument)
         client = Client(**{"identity": told["user"].lower(), **told})
         try:
@@ -163,10 +164,10 @@ class NodeSessions:
 
 
 class NodeSession(RemoteSession):
-    """The end at the client's node. It is closed as soon as the other node is known to be gone.
+    """A `NodeSession` is the client end of a session. It closes as soon as the other node is known to be gone.
 
-    takes_rows: whether the other end knows `hand_in`. whose: what errors call the cluster of the other node, if that is
-    not this one's and cannot do what is asked now. place: where that node listens, for those who fetch its offers.
+    `takes_rows` means that the other end supports `hand_in`. If the other node belongs to another cluster, `whose`
+    names that cluster in unavailability errors. `place` is the address from which the node's offers are fetched.
     """
 
     def __init__(self, wire: Wire, *, takes_rows: bool, is_legacy: bool = False) -> None:
@@ -177,7 +178,7 @@ class NodeSession(RemoteSession):
         self.place = ""
         self._exchange: dict[str, Any] | None = None
         self._unconfirmed_bytes: int | None = None
-        """During a load: those that were sent since the other end last said that it has taken all."""
+        """During a load, this counts the bytes sent since the other end's last confirmation."""
 
     def execute(
         self,
@@ -187,7 +188,7 @@ class NodeSession(RemoteSession):
         *,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Run one statement there. Raises errors.Error."""
+        """Run one statement on the other node. Raises errors.Error."""
         return complete(self.submit([Execute(sql, parameters)], arrow, rows))
 
     def submit(
@@ -196,7 +197,7 @@ class NodeSession(RemoteSession):
         arrow: WantsArrow | None = None,
         rows: pa.RecordBatchReader | None = None,
     ) -> Task[Result]:
-        """As `PrimarySession.submit`."""
+        """Run a batch of requests on the other node, as a task. See `PrimarySession.submit`."""
         try:
             if self.is_legacy:
                 yield BLOCKING
@@ -209,7 +210,7 @@ class NodeSession(RemoteSession):
         except InterfaceError:
             if not (self.whose and self.closed):
                 raise
-            # Another thread has given it up since it was last used. Nothing was sent.
+            # Another thread has closed the session since its last use. Nothing was sent.
             raise refusal(f"{self.whose} is unavailable: its primary is unreachable") from None
         except OperationalError as error:
             if self.whose and error.sqlstate == "57P03":
@@ -235,7 +236,7 @@ class NodeSession(RemoteSession):
         return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
-        """Send some rows ahead: the next statement reads all of them as the table HANDED_IN. None: forget them."""
+        """Upload rows, which the next statement reads as the table HANDED_IN. None discards the uploaded rows."""
         if rows is None:
             self.set_aside()  # Else both ends might wait for the other one to read.
             self._unconfirmed_bytes = None
@@ -254,34 +255,34 @@ class NodeSession(RemoteSession):
             self._send(requests.rows_request(stream, frames=False))
 
     def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
-        """Run a query there, whose rows other nodes can fetch then. Raises errors.Error."""
+        """Run a query on the other node, and offer its rows for third nodes to fetch. Raises errors.Error."""
         name = secrets.token_hex(16)
         sizes = self._exchanging({"offer": name, "is_dealt": is_dealt}, request)
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a statement there that reads a part of each offer as the table HANDED_IN. Raises errors.Error."""
+        """Run a remote statement that reads one part of each offer as the table HANDED_IN. Raises errors.Error."""
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
         self._exchanging({"take": named, "part": part}, request)
 
     def begin_load(self, request: Execute) -> None:
-        """Start a statement there that reads the rows handed in so far, and all that follow. Raises errors.Error."""
+        """Start a remote statement that reads the rows uploaded so far and all that follow. Raises errors.Error."""
         self._exchanging({"load": "begin"}, request)
         self._unconfirmed_bytes = 0
 
     def end_load(self) -> int:
-        """All rows were handed in. Returns how many the statement has written, or raises its errors.Error."""
+        """End the upload, and return how many rows the statement wrote. Raises the statement's errors.Error."""
         self._unconfirmed_bytes = None
         return int(self._exchanging({"load": "end"})[0][0])
 
     def release(self) -> str:
-        """Allow another connection to adopt the session there; the secret for that. Raises errors.Error."""
+        """Release the remote session, and return the secret with which to `adopt` it. Raises errors.Error."""
         secret = secrets.token_hex(16)
         self._exchanging({"release": secret})
         return secret
 
     def adopt(self, secret: str) -> None:
-        """Continue a released session of that node in the place of this one. Raises errors.Error."""
+        """Replace the remote session with a released session of the same node. Raises errors.Error."""
         self._exchanging({"adopt": secret})
 
     def _exchanging(self, exchange: dict[str, Any], request: Execute = _NOTHING) -> list[Row]:
@@ -298,23 +299,24 @@ class NodeSession(RemoteSession):
         if arrow is lossless:
             return {"casts": True, "arrow": True}
         if isinstance(arrow, Always) and arrow.is_exact:
-            return {"arrow": True}  # As nodes of earlier versions know it, too.
-        return {} if arrow is None else super()._wishes(arrow)  # A node knows beforehand what it wants.
+            return {"arrow": True}  # Nodes of earlier versions understand this form too.
+        # A node knows the format in advance, so rows are never held.
+        return {} if arrow is None else super()._wishes(arrow)
 
     @property
     def was_closed(self) -> bool:
-        """As `closed`, for other threads: it does not look at the connection."""
+        """Return whether the session is closed, without polling the connection. Other threads use this."""
         return super().closed
 
     @property
     def closed(self) -> bool:
-        """Whether `close` was called, or the connection was lost."""
+        """Return whether `close` was called or the connection was lost."""
         self.notice_loss()
         return super().closed
 
 
 class NodeConnection(LinesConnection):
-    """The end at which the session is. client: who it works for, as the other node says."""
+    """A `NodeConnection` is the server end of a session. It acts for the `client` that the other node names."""
 
     is_limited = False  # The client was counted where it connected.
     is_trusted = True
@@ -327,9 +329,9 @@ class NodeConnection(LinesConnection):
         self._offers = exchange
         self._all_released = released
         self._offer = ""
-        """The name of the rows that it offers to other nodes."""
+        """This names the rows that the session currently offers to other nodes."""
         self._released = ""
-        """The secret under which its session waits for another connection."""
+        """The released session waits for adoption under this secret."""
         self._load: LoadStream | None = None
         self._state = State.READY
         self.is_heard_first = False
@@ -380,29 +382,29 @@ class NodeConnection(LinesConnection):
             self._end_job(job)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """As `Connection.send`, for whole lines and frames."""
+        """Send whole lines or frames, preceded by the time if the clock has advanced."""
         super().send(self._carrier.before(data), *more)
 
     def greet(self) -> None:
-        """Nothing has to be said, since both ends know each other."""
+        """Skip the greeting and login, since the nodes have already authenticated each other."""
         self.logged_in()
 
     def client(self) -> Client:
-        """For whom the session works."""
+        """Return the client for which the session acts."""
         return self._client
 
     def initial_settings(self) -> Mapping[str, str]:
-        """The client's own node sends what is set there."""
+        """Return no settings, since the client's own node sends them."""
         return {}
 
     def handle(self, message: Message) -> None:
-        """One request. Raises ConnectionLost."""
+        """Handle one request, and withdraw any offer once its transaction has ended. Raises ConnectionLost."""
         super().handle(message)
         if self._offer and self._load is None and not self.in_transaction:
             self._withdraw()
 
     def execute(self, sql: str, request: requests.Statements) -> Result:
-        """Run one statement of a request, over the rows that came ahead if it reads them. Raises errors.Error."""
+        """Run one statement of a request, with the uploaded rows if it reads them. Raises errors.Error."""
         if request.exchange == {"load": "end"}:
             return self._end_load()
         if request.exchange == {"load": "confirm"}:
@@ -420,7 +422,8 @@ class NodeConnection(LinesConnection):
             return self._exchanging(batch, request.exchange)
         if self._sent is None or HANDED_IN not in sql:
             return self._submit(batch, wishes_of(request))
-        fencing.check(self.session.context, Statement(sql))  # The rows stay, for when it is sent again.
+        # If this raises, the rows are kept for the retry.
+        fencing.check(self.session.context, Statement(sql))
         try:
             return self._submit(batch, wishes_of(request), self._sent.reader())
         finally:
@@ -465,10 +468,10 @@ class NodeConnection(LinesConnection):
         super()._forget_rows()
 
     def _after_statements(self) -> None:
-        """Rows wait for the statement that reads them: others may have to prepare for it."""
+        """Keep the uploaded rows, because preparatory statements may precede the one that reads them."""
 
     def _exchanging(self, batch: Sequence[Request], told: Mapping[str, Any]) -> Result:
-        """Run a statement that offers its rows, or reads what others offer. Raises errors.Error."""
+        """Offer a query's rows, read other nodes' offers, or hand the session over. Raises errors.Error."""
         if "release" in told or "adopt" in told:
             self._hand_over(told)
             return Result((), "HANDOVER")
@@ -476,7 +479,8 @@ class NodeConnection(LinesConnection):
             rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
             with rows:
                 return self._submit(batch, None, rows)
-        from duckraft.engine.cluster.distributed.queries.shuffle_source import offer  # Late: it needs Arrow.
+        # Imported lazily: it loads Arrow.
+        from duckraft.engine.cluster.distributed.queries.shuffle_source import offer
 
         self._withdraw()
         result = self._submit(batch, exactly)
@@ -487,7 +491,10 @@ class NodeConnection(LinesConnection):
         return Result(columns, result.tag, rows=[(offered.rows, offered.bytes)])
 
     def _hand_over(self, told: Mapping[str, str]) -> None:
-        """Whoever takes a released session from the list owns it: its new connection, or the old one as it ends."""
+        """Release this connection's session, or adopt a released one.
+
+        The connection that removes a session from the registry owns it: the new one, or the old one as it ends.
+        """
         released, session = self._all_released, self.session
         if "release" in told:
             self._released, self._session = told["release"], None
@@ -503,7 +510,7 @@ class NodeConnection(LinesConnection):
         self._offer = ""
 
     def ended(self) -> None:
-        """The connection is over."""
+        """Withdraw any offer, and close a released session that was never adopted."""
         self._withdraw()
         if (session := self._all_released.pop(self._released, None)) is not None:
             session.close()
@@ -511,5 +518,5 @@ class NodeConnection(LinesConnection):
 
     @property
     def is_private(self) -> bool:
-        """Nodes encrypt, or do not, for everything that they say."""
+        """Return True, since encryption between nodes is configured for all their traffic at once."""
         return True

@@ -1,8 +1,7 @@
-"""What nodes tell each other of themselves: the rows of their system tables, how many sessions a role has, their
-load.
+"""This module queries the other nodes for their system table rows, per-role session counts and load.
 
-Promises: all are asked at the same time, and whoever does not answer in time keeps nobody.
-Leaves to others: which tables (`duckraft.engine.admin.system_tables.cluster_wide`), who may read them.
+All nodes are asked in parallel, and none can delay the caller beyond the timeout.
+`duckraft.engine.admin.system_tables.cluster_wide` defines the tables, and callers check privileges.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ _ROWS, _SESSIONS, _MEASURED = "rows", "sessions of role", "measured"
 
 
 class Telling:
-    """Of one node. Safe for threads."""
+    """This class sends and answers one node's status queries. It is thread-safe."""
 
     def __init__(self, links: Links, gateway: Gateway, duties: Duties) -> None:
         self._links = links
@@ -41,22 +40,22 @@ class Telling:
         links.serve(_MEASURED, self._answer_measured)
 
     def ask(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
-        """The rows of a system table on each other node, by its name, or why there are none."""
+        """Return a system table's rows from each other node, or that node's error, by node name."""
         told = self._ask_all(_ROWS, table, timeout_s)
         return {name: one if isinstance(one, Error) else read_value(one, 0)[0] for name, one in told.items()}
 
     def sessions_of(self, identity: str, timeout_s: float) -> int:
-        """How many sessions a role has on the other nodes, of those that answer in time."""
+        """Count a role's sessions on the other nodes that answer in time."""
         told = self._ask_all(_SESSIONS, identity, timeout_s).values()
         return sum(int(one) for one in told if not isinstance(one, Error))
 
     def measured(self, timeout_s: float) -> Mapping[str, bytes]:
-        """What the other nodes have measured, of those that answer in time."""
+        """Return the measurements of each other node that answers in time."""
         told = self._ask_all(_MEASURED, "", timeout_s)
         return {name: one for name, one in told.items() if not isinstance(one, Error)}
 
     def _ask_all(self, service: str, request: str, timeout_s: float) -> dict[str, bytes | Error]:
-        """What each other node answers, by its name."""
+        """Send a request to all other nodes in parallel, and return each response or error by node name."""
         others = [member for member in self._duties.state.members if member.number != self._links.me.number]
         if not others:
             return {}
@@ -79,7 +78,7 @@ class Telling:
         from duckraft.engine.admin.measurements.meter import (
             Meter,
             encode,
-        )  # Late: a node starts sooner without the parser.
+        )  # Imported lazily: a node starts faster without the parser.
 
         return [encode(self._gateway.shared(Meter).read())]
 

@@ -1,10 +1,10 @@
-"""Whether the cluster has a primary now, and for how long it has had none, as a node hears it.
+"""This module tracks whether the cluster has a primary, and how long it has been without one.
 
-A primary is one whom most voters follow. One that is cut off, or too busy to speak to the others, calls itself that for
-longer; and one that has died has said so last.
+A node counts as the primary only while a majority of the voters follows it. Its own claim is not enough: a partitioned
+or overloaded primary keeps claiming the role, and so does the last report of a dead one.
 
-Promises: what this tells is as old as the reports of the others, so it can be asked without a quorum.
-Leaves to others: elections (`duckraft.engine.consensus.raft`), telling people (`events.py`, the alert `no_primary`).
+The answer comes from the nodes' reports, so it is available without a quorum. `duckraft.engine.consensus.raft` runs the
+elections, and `events.py` and the `no_primary` alert notify operators.
 """
 
 from __future__ import annotations
@@ -18,13 +18,13 @@ from .failure_detector import FailureDetector
 from .reports import Reports, primary_among
 
 _ROUNDS = 2
-"""Nobody stands for election later than so many failure timeouts after the primary was heard."""
+"""An election starts at most this many failure timeouts after the primary was last heard from."""
 _SETTLING_S = 5.0
-"""How long votes may take, and the new primary to replay what it has not yet."""
+"""This much time is allowed for the vote, and for the new primary to replay its backlog."""
 
 
 class Vacancy:
-    """As one node sees it. Any thread may ask; one calls `look`, a few times a second."""
+    """Any thread may query this monitor. One thread calls `look` a few times a second."""
 
     def __init__(
         self, replica: Replica, state: ClusterState, reports: Reports, detector: FailureDetector
@@ -36,7 +36,7 @@ class Vacancy:
         self._since_s: float | None = time.monotonic()
 
     def primary(self) -> int | None:
-        """The number of the primary, if there is one now."""
+        """Return the number of the current primary, or None."""
         heard, answers = self._reports.heard(), self._detector.answers
         number = primary_among(heard)
         if number is None or not answers(number):
@@ -46,19 +46,19 @@ class Vacancy:
         return number if not voters or 2 * len(following) > len(voters) else None
 
     def look(self) -> None:
-        """Notice whether there is a primary."""
+        """Start or reset the timer for the absence of a primary."""
         if self.primary() is not None:
             self._since_s = None
         elif self._since_s is None:
             self._since_s = time.monotonic()
 
     def lasts_s(self) -> float:
-        """For how long there has been no primary; 0 if there is one."""
+        """Return how long there has been no primary, or 0 if there is one."""
         since_s = self._since_s
         return 0.0 if since_s is None else time.monotonic() - since_s
 
     def overdue_s(self) -> float | None:
-        """The same once it is longer than an election takes; None before that."""
+        """Return how long there has been no primary, or None unless that exceeds a normal election."""
         lasts_s = self.lasts_s()
         election_s = _ROUNDS * self._state.settings.failure_timeout_s + _SETTLING_S
         return lasts_s if lasts_s > election_s else None

@@ -1,7 +1,7 @@
-"""The log of a timeline as what has happened: whole transactions and catalogs, each once, in their order.
+"""This module reads a timeline's WAL as complete transactions and catalog changes, in order and once each.
 
-Promises: a gap in the log is an error, never passed over. What large transactions do before they commit waits in files.
-Leaves to others: running operations (`backup/replaying.py`), what a catalog says (`catalog/store.py`).
+A gap in the WAL raises an error and is never skipped. The operations of large transactions are spilled to files until
+their commit record is read. `backup/replaying.py` executes the operations, and `catalog/store.py` parses the catalogs.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from .records import Kind, Record, decode
 from .timeline import Segment, Timeline, shown
 
 _MEMORY_BYTES = 4 << 20
-"""So much of a transaction waits in memory."""
+"""At most this much of a transaction is buffered in memory."""
 
 
 class Parts:
-    """The encoded operations of one transaction. after: the position before its first record."""
+    """A `Parts` buffers the encoded operations of one transaction, whose first record follows position `after`."""
 
     def __init__(self, after: int, scratch: Path | None) -> None:
         self.after = after
@@ -38,11 +38,11 @@ class Parts:
 
     @property
     def shards(self) -> set[int]:
-        """Those that it changes."""
+        """Return the shards that the transaction writes to."""
         return {shard for shard, _ in self._parts}
 
     def add(self, parts: Sequence[tuple[int, bytes]]) -> None:
-        """More of them. Raises OperationalError."""
+        """Append (shard, encoded operations) pairs. Raises OperationalError."""
         for shard, data in parts:
             if data:
                 is_small = self.size_bytes + len(data) <= _MEMORY_BYTES
@@ -54,11 +54,11 @@ class Parts:
             yield shard, self._fetch(part)
 
     def operations_on(self, shard: int) -> Iterator[Operation]:
-        """What the committed transaction executes on one of its shards. Raises errors.Error."""
+        """Iterate over the operations that the committed transaction executes on a shard. Raises errors.Error."""
         return operations.of_commit(*self._bodies_on(shard))
 
     def captured(self) -> Iterator[Operation]:
-        """Its CAPTURED directives. Raises errors.Error."""
+        """Yield the transaction's CAPTURED directives. Raises errors.Error."""
         for shard in self.shards:
             yield from operations.captured_by(*self._bodies_on(shard))
 
@@ -92,10 +92,10 @@ class Parts:
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """A transaction, or single statements of several sessions that committed together.
+    """A `Commit` is one transaction, or single statements of several sessions that committed together.
 
-    resume: who has dealt with it and begins anew reads behind this position, and passes over what it has had. It is
-    before the transactions that were open.
+    A consumer that restarts after processing this commit reads from after position `resume`, and skips the changes that
+    it has already seen. That position precedes all transactions that were still open.
     """
 
     position: int
@@ -106,22 +106,22 @@ class Commit:
 
     @property
     def shards(self) -> set[int]:
-        """Those that it changes."""
+        """Return the shards that the commit writes to."""
         return self.parts.shards
 
     @property
     def size_bytes(self) -> int:
-        """Of its operations."""
+        """Return the size of the encoded operations."""
         return self.parts.size_bytes
 
     def operations(self) -> Iterator[tuple[int, Operation]]:
-        """What it does, with the shard of each. Raises errors.Error."""
+        """Iterate over the commit's (shard, operation) pairs. Raises errors.Error."""
         return ((shard, one) for shard in sorted(self.shards) for one in self.parts.operations_on(shard))
 
 
 @dataclass(frozen=True, slots=True)
 class CatalogChange:
-    """data: the catalog file from then on. resume: as of a `Commit`."""
+    """A `CatalogChange` carries the new catalog file in `data`. See `Commit` for `resume`."""
 
     position: int
     time_us: int
@@ -133,10 +133,10 @@ Change = Commit | CatalogChange
 
 
 class Changes:
-    """Those behind a position, at which no transaction may be open that matters. Also a context manager.
+    """This reader yields the changes after a WAL position, at which no relevant transaction may be open.
 
-    scratch: where large transactions wait. position: up to which the log was read. until_us: all was read that was
-    acknowledged before. One thread uses it.
+    Large transactions are spilled to the directory `scratch`. The WAL has been read up to `position`, which includes
+    every commit acknowledged before `until_us`. The reader is a context manager, and is not thread-safe.
     """
 
     def __init__(self, timeline: Timeline, after: int, scratch: Path | None = None) -> None:
@@ -146,21 +146,21 @@ class Changes:
         self._scratch = scratch
         self._time_us = 0
         self._open: dict[str, Parts] = {}
-        """Transactions that have not ended, oldest first."""
+        """These transactions have not ended yet. The oldest is first."""
         self._ahead: deque[Segment] = deque()
         self._records: deque[Record] = deque()
-        """What is left of the first of these."""
+        """These are the unread records of the first segment in `_ahead`."""
         self._newest: Segment | None = None
 
     @property
     def resume(self) -> int:
-        """Behind which position another one has to begin, to get whole all that this one has yet to give."""
+        """Return the position after which a new reader must start to see all remaining changes in full."""
         return next(iter(self._open.values())).after if self._open else self.position
 
     def read(self, until: Callable[[], bool] | None = None) -> Iterator[Change]:
-        """Those that the archive has now, behind the last one that was given. Raises errors.Error.
+        """Yield the archived changes that have not been yielded yet. Raises errors.Error.
 
-        until: asked before each segment whether it is enough.
+        `until` is called before each segment, and ends the iteration by returning true.
         """
         if not self._ahead:
             self._list(anew=self._newest is None)
@@ -168,7 +168,7 @@ class Changes:
             interruption.check()
             segment = self._ahead[0]
             if segment.after > self.position:
-                self._list(anew=True)  # It may have come while the others were listed.
+                self._list(anew=True)  # The missing segment may have arrived during the last listing.
                 self._check_goes_on()
                 continue
             if segment.last > self.position and not self._records:
@@ -184,7 +184,7 @@ class Changes:
             self.until_us = max(self.until_us, segment.until_us)
 
     def close(self) -> None:
-        """Give up what waits."""
+        """Discard the buffered transactions."""
         self._open.clear()
 
     def __enter__(self) -> Changes:
@@ -215,6 +215,7 @@ class Changes:
         )
 
     def _take(self, record: Record) -> Change | None:
+        """Consume a record, and return the change that it completes, if any."""
         position, time_us, kind, transaction, parts = record
         if position <= self.position:
             return None

@@ -1,8 +1,7 @@
-"""Bytes compressed and checksummed, as the spool and the store keep them.
+"""This module compresses and checksums data for the spool and the archive store.
 
-Promises: `unpack` gives what `pack` was given, or raises; it believes no byte before the checksum is found right. Both
-let other threads run while they work.
-Leaves to others: saying where the bytes are from, and encryption (`envelope.py`).
+`unpack` either returns exactly what `pack` was given or raises, and verifies the checksum before it trusts any byte.
+Both functions release the GIL while they work. `envelope.py` adds the object's identity and encryption.
 """
 
 from __future__ import annotations
@@ -15,15 +14,15 @@ from ...errors import OperationalError
 FORMAT = 1
 _MAGIC = b"DRPK"
 _HEAD = struct.Struct("<4sI")
-"""The magic, and the checksum of all behind it."""
+"""The header holds the magic number and the checksum of everything after the header."""
 _FIELDS = struct.Struct("<HQ")
-"""The format, and the size before compression."""
+"""The fields are the format version and the uncompressed size."""
 _LEVEL = 1
-"""The fastest of zstd's usual levels: the processor is shared with those who commit."""
+"""This is the fastest standard zstd level, because compression competes with commits for the CPU."""
 
 
 def pack(data: bytes) -> bytes:
-    """Compress, and put a header in front."""
+    """Compress the data and prepend a header with a checksum."""
     import pyarrow
 
     fields = _FIELDS.pack(FORMAT, len(data))
@@ -32,7 +31,7 @@ def pack(data: bytes) -> bytes:
 
 
 def check(packed: bytes, what: str = "a part of the archive") -> None:
-    """Raise unless this is what `pack` has made. what: its name in messages."""
+    """Raise OperationalError unless `packed` is intact output of `pack`. `what` names the data in errors."""
     if len(packed) < _HEAD.size + _FIELDS.size:
         raise damaged(what, "it is truncated")
     magic, checksum = _HEAD.unpack_from(packed)
@@ -43,7 +42,7 @@ def check(packed: bytes, what: str = "a part of the archive") -> None:
 
 
 def unpack(packed: bytes, what: str = "a part of the archive") -> bytes:
-    """What was packed. what: its name in messages."""
+    """Verify and decompress the output of `pack`. `what` names the data in errors."""
     import pyarrow
 
     check(packed, what)
@@ -57,7 +56,7 @@ def unpack(packed: bytes, what: str = "a part of the archive") -> bytes:
 
 
 def damaged(what: str, why: str) -> OperationalError:
-    """The error for bytes that are not those that were written."""
+    """Return the error for corrupt archive data."""
     return OperationalError(
         f"{what} is damaged: {why}",
         sqlstate="XX001",
@@ -67,7 +66,7 @@ def damaged(what: str, why: str) -> OperationalError:
 
 
 def too_new(what: str, number: int) -> OperationalError:
-    """The error for bytes that are whole, but in a format that this version does not know."""
+    """Return the error for intact data in a format that this version does not support."""
     return OperationalError(
         f"{what} has format {number}, which this version of duckraft does not support",
         sqlstate="XX001",

@@ -1,4 +1,4 @@
-"""Which positions of a log an archive has."""
+"""This module tracks which WAL positions an archive contains."""
 
 from __future__ import annotations
 
@@ -10,13 +10,16 @@ from .timeline import Segment
 
 @dataclass(frozen=True, slots=True)
 class Coverage:
-    """spans: (after, last) of each run of segments without a gap, in order. tip: the segment that goes furthest."""
+    """A `Coverage` describes the archived ranges of the WAL.
+
+    `spans` has an (after, last) pair for each gapless run of segments, in order. `tip` is the segment that ends last.
+    """
 
     spans: tuple[tuple[int, int], ...] = ()
     tip: Segment | None = None
 
     def with_segments(self, segments: Iterable[Segment]) -> Coverage:
-        """This, and these segments."""
+        """Return a copy that also covers `segments`."""
         added = [*segments] if self.tip is None else [self.tip, *segments]
         spans: list[tuple[int, int]] = []
         for after, last in sorted([*self.spans, *((one.after, one.last) for one in added)]):
@@ -28,13 +31,13 @@ class Coverage:
 
     @property
     def last(self) -> int:
-        """The last position that it has; 0 for none."""
+        """Return the last archived position, or 0 if there is none."""
         return 0 if self.tip is None else self.tip.last
 
     def has(self, after: int, last: int) -> bool:
-        """Whether it has all behind one position, up to another."""
+        """Return whether all positions after `after`, up to and including `last`, are archived."""
         return any(begin <= after and last <= end for begin, end in self.spans)
 
     def goes_on_from(self, position: int) -> bool:
-        """Whether there is no gap behind a position."""
+        """Return whether the archived WAL has no gap after `position`."""
         return bool(self.spans) and self.spans[-1][0] <= position

@@ -1,9 +1,8 @@
-"""A directory as the store of an archive: an object is a file, and its key the file's path.
+"""This module stores an archive in a directory. Each object is a file whose path is the object's key.
 
-Promises: a file is there whole and durable, or not at all; only its owner may read it. Nothing but `create` makes the
-directory, and it leaves a mark there: where the mark is missing, as when a disk is not mounted, nothing is written, and
-nothing is said to be absent.
-Leaves to others: what is in the objects, and that keys are well formed (`objects.py`).
+Files are written atomically and durably, and only their owner may read them. Only `create` makes the directory, and it
+puts a marker file there. If the marker is missing, as on an unmounted disk, the store raises an error instead of
+writing or reporting an object as absent. `objects.py` encodes the objects and validates the keys.
 """
 
 from __future__ import annotations
@@ -22,19 +21,19 @@ from ..directory import file_error, sync_directory, write_durably
 
 MARK = "duckraft-archive"
 _INCOMING = ".incoming"
-"""Where files are until they are whole."""
+"""Files stay in this folder until they are complete."""
 _ABANDONED_S = 3600
-"""A file in there that nobody has written to for so long was left by a crash."""
+"""An incoming file that has not been modified for this long was left by a crash."""
 
 
 class DirectoryStore:
-    """See `objects.Store`."""
+    """This class implements `objects.Store` on a directory."""
 
     def __init__(self, root: Path) -> None:
         self.location = str(root)
         self._root = root
         self._folders = threading.Lock()
-        """Keeps a folder that was made for a file from being removed as empty."""
+        """This lock keeps a new folder from being pruned as empty before its file is moved in."""
         self._sweep_at = 0.0
 
     def create(self) -> None:
@@ -83,7 +82,7 @@ class DirectoryStore:
         for key in keys:
             path = self._root / key
             with self._failing("cannot delete", key), suppress(FileNotFoundError, NotADirectoryError):
-                is_folder = path.is_dir()  # A crash may have left an empty one.
+                is_folder = path.is_dir()  # A crash may have left an empty folder.
                 folders.add(path if is_folder else path.parent)
                 if not is_folder:
                     path.unlink()
@@ -92,7 +91,7 @@ class DirectoryStore:
                 sync_directory(self._prune(folder))
 
     def _prune(self, folder: Path) -> Path:
-        """Remove a folder if it is empty, and so those above it. Returns the first that stays."""
+        """Remove a folder and its ancestors as long as they are empty. Return the first folder that remains."""
         while folder != self._root:
             try:
                 folder.rmdir()
@@ -103,6 +102,7 @@ class DirectoryStore:
         return folder
 
     def _sweep(self) -> None:
+        """Delete abandoned incoming files, at most once per `_ABANDONED_S`."""
         if time.monotonic() < self._sweep_at:
             return
         self._sweep_at = time.monotonic() + _ABANDONED_S
@@ -133,7 +133,7 @@ class DirectoryStore:
 
 
 def _make_folder(path: Path, within: Path) -> None:
-    """Durably, with those between it and another one, which is never made."""
+    """Durably create `path` and its missing ancestors below `within`, which itself is never created."""
     if path != within and not path.is_dir():
         _make_folder(path.parent, within)
         path.mkdir(0o700, exist_ok=True)

@@ -1,9 +1,10 @@
-"""What is around the packed bytes of an object: the key that it was written for, and encryption if there is a secret.
+"""This module wraps a packed object in an envelope that records its key and optionally encrypts it.
 
-Promises: an object opens only under its own key. With a secret nothing opens that was not written with that secret, a
-plain object neither, so who can write to the store cannot have a restore run statements of theirs. A wrong secret is
-told from damage. No message has any of the secret.
-Leaves to others: the checksum of what is inside (`compression.py`). Keys and sizes of objects are not hidden.
+An object can be opened only under the key that it was written for. With a secret, only objects encrypted with that
+secret are accepted, and plaintext objects are not. Write access to the store is therefore not enough to inject
+statements into a restore. A wrong secret is distinguished from corruption, and no message reveals any of the secret.
+
+Object keys and sizes are not hidden. `compression.py` checksums the payload.
 """
 
 from __future__ import annotations
@@ -27,10 +28,10 @@ if TYPE_CHECKING:
 FORMAT = 1
 _MAGIC = b"DRAO"
 _HEAD = struct.Struct("<4sH8sH")
-"""The magic, the format, the secret's fingerprint, the length of the key. The key and `_CHECKSUM` follow."""
+"""The header holds the magic number, format, secret fingerprint and key length. The key and `_CHECKSUM` follow."""
 _CHECKSUM = struct.Struct("<I")
 _PLAIN = bytes(8)
-"""The fingerprint of no secret."""
+"""This fingerprint marks an unencrypted object."""
 _NONCE_BYTES = 12
 _TAG_BYTES = 16
 _SECRET_BYTES = range(32, 4097)
@@ -41,7 +42,7 @@ _MAKE_ONE = (
 
 @dataclass(frozen=True, slots=True)
 class Secret:
-    """What is derived from a key file. fingerprint: tells secrets apart, and nothing about them."""
+    """A `Secret` is derived from a key file. Its `fingerprint` identifies it without revealing it."""
 
     path: str
     fingerprint: bytes
@@ -49,7 +50,7 @@ class Secret:
 
     @classmethod
     def read(cls, path: str) -> Secret:
-        """From a file of random bytes or text. Line ends at its end do not count: editors add and drop them."""
+        """Read a key file of random bytes or text. Trailing newlines are ignored, as editors add and drop them."""
         if find_spec("cryptography") is None:
             raise NotSupportedError(
                 "an encrypted archive requires the cryptography package",
@@ -76,14 +77,14 @@ class Secret:
         return cls(path, fingerprint, hmac.digest(secret, b"duckraft archive encryption", "sha256"))
 
     def encrypt(self, header: bytes, data: bytes) -> list[bytes]:
-        """The nonce, the encrypted data, and the tag that vouches for them and the header."""
+        """Return the nonce, the ciphertext, and the tag that authenticates them and the header."""
         nonce = os.urandom(_NONCE_BYTES)
         encryptor = self._cipher(nonce).encryptor()
         encryptor.authenticate_additional_data(header)
         return [nonce, encryptor.update(data), encryptor.finalize(), encryptor.tag]
 
     def decrypt(self, header: bytes, body: memoryview, what: str) -> bytes:
-        """The data of what `encrypt` has made."""
+        """Authenticate and decrypt the output of `encrypt`."""
         from cryptography.exceptions import InvalidTag
 
         if len(body) < _NONCE_BYTES + _TAG_BYTES:
@@ -97,14 +98,14 @@ class Secret:
             raise damaged(what, "its integrity check failed") from None
 
     def _cipher(self, nonce: bytes) -> Cipher[modes.GCM]:
-        # Not the class AESGCM, which ends at 2 GiB: an entry of the log may be longer.
+        # The AESGCM class is limited to 2 GiB, and a WAL record may be larger.
         from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
         return Cipher(algorithms.AES256(self.aes_key), modes.GCM(nonce))
 
 
 def seal(key: str, packed: bytes, secret: Secret | None) -> bytes:
-    """The object as the store gets it."""
+    """Wrap packed data in an envelope for the store, encrypting it if there is a secret."""
     name = key.encode()
     header = _HEAD.pack(_MAGIC, FORMAT, secret.fingerprint if secret else _PLAIN, len(name)) + name
     header += _CHECKSUM.pack(crc32(header))
@@ -112,7 +113,7 @@ def seal(key: str, packed: bytes, secret: Secret | None) -> bytes:
 
 
 def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
-    """The packed bytes of an object that was found under `key`. what: its name in messages."""
+    """Verify an object that was read under `key`, and return its packed data. `what` names it in errors."""
     if len(stored) < _HEAD.size:
         raise damaged(what, "it is truncated")
     magic, number, fingerprint, length = _HEAD.unpack_from(stored)

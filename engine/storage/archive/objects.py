@@ -1,8 +1,9 @@
-"""The objects of an archive, by their keys, whatever store keeps them.
+"""This module reads and writes an archive's objects by key, independently of the kind of store.
 
-Promises: `get` gives what `put` was given for that key, or raises an error that names the object. Many threads may use
-one `Objects`. Only errors of `errors.py` are raised; a store that cannot be reached never looks like an empty one.
-Leaves to others: which keys there are and what is in them, and trying again later unless they are `patient`.
+`get` returns what `put` stored under the key, or raises an error that names the object. `Objects` is thread-safe and
+raises only the errors of `errors.py`. An unreachable store never appears to be empty.
+
+Callers define the keys and contents. They also retry failed requests, unless they use `patient`.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from .s3_store import Address, S3Store
 __all__ = ["Objects", "Store", "pack", "unpack"]
 
 RETRY_S = 120.0
-"""For how long `patient` objects retry one request."""
+"""The client returned by `Objects.patient` retries a request for this long."""
 _FIRST_PAUSE_S, _LONGEST_PAUSE_S = 0.1, 5.0
 _CHECK_S = 0.05
 
@@ -35,28 +36,31 @@ log = logging.getLogger("duckraft.archive")
 
 
 class Store(Protocol):
-    """Keeps bytes under keys. location: where, in a form that `Objects.open` takes."""
+    """A `Store` holds bytes under keys. Its `location` has a form that `Objects.open` accepts."""
 
     location: str
 
     def create(self) -> None:
-        """Make it ready for `write`."""
+        """Prepare the store for `write`."""
 
     def write(self, key: str, content: bytes) -> None:
-        """Atomically and durably."""
+        """Write an object atomically and durably."""
 
     def read(self, key: str) -> bytes | None:
-        """None if the store is there, and has no such object."""
+        """Return an object's content, or None if the store exists but has no such object."""
 
     def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
-        """The objects and folders directly in a folder whose names are greater than `after`, in any order."""
+        """List the objects and folders directly in `folder` whose names sort after `after`, in any order."""
 
     def delete(self, keys: Sequence[str]) -> None:
-        """Durably, in any order."""
+        """Delete objects durably, in any order."""
 
 
 class Objects:
-    """An archive's store. location: absolute and without secrets, so fit for the catalog and for messages."""
+    """An `Objects` is the client of an archive's store.
+
+    `location` is absolute and contains no secrets, so it may appear in the catalog and in messages.
+    """
 
     def __init__(
         self, store: Store, secret: Secret | None = None, check: Callable[[], None] | None = None
@@ -68,13 +72,13 @@ class Objects:
 
     @classmethod
     def open(cls, location: str, key_file: str | None = None) -> Objects:
-        """Reads the key file, and does not touch the store yet."""
+        """Create a client for `location`. This reads the key file, but does not access the store yet."""
         return cls(_store_at(location), Secret.read(key_file) if key_file else None)
 
     def patient(self, check: Callable[[], None]) -> Objects:
-        """The same, for long work that one failed request would waste: reads, writes and lists are retried.
+        """Return a client that retries reads, writes and listings, for long jobs that one failure would waste.
 
-        check: called during the pauses; it raises to give up.
+        `check` is called while waiting between attempts, and raises to give up.
         """
         return Objects(self._store, self._secret, check)
 
@@ -94,15 +98,18 @@ class Objects:
             pause_s = min(2 * pause_s, _LONGEST_PAUSE_S)
 
     def create(self) -> None:
-        """Make the archive if it is not there. For when a user asks for one: later, one that is missing is a fault."""
+        """Create the archive if it does not exist.
+
+        Call this only on a user's request. At any other time, a missing archive is an error.
+        """
         self._store.create()
 
     def put(self, key: str, data: bytes) -> None:
-        """Store, atomically and durably. Keys have `/` between their names."""
+        """Store an object atomically and durably. The components of a key are separated by `/`."""
         self._write(key, pack(data))
 
     def put_packed(self, key: str, packed: bytes) -> None:
-        """Store what `pack` has made, unless it was damaged since (XX001)."""
+        """Store the output of `pack`. Raises XX001 if it has been corrupted since it was packed."""
         check(packed, f'the data to archive as "{key}"')
         self._write(key, packed)
 
@@ -110,7 +117,11 @@ class Objects:
         self._retrying(partial(self._store.write, _checked(key), seal(key, packed, self._secret)))
 
     def get(self, key: str) -> bytes:
-        """Raises 58P01 if it is missing, XX001 if it is damaged, F0000 if it needs another key, 55000 if it is cold."""
+        """Return the data of an object.
+
+        Raises 58P01 if it is missing, XX001 if it is corrupt, F0000 if it needs another encryption key, and 55000 if it
+        is in cold storage.
+        """
         what = f'"{key}" in the archive "{self.location}"'
         stored = self._retrying(partial(self._store.read, _checked(key)))
         if stored is None:
@@ -122,10 +133,10 @@ class Objects:
         return unpack(unseal(key, stored, self._secret, what), what)
 
     def names(self, folder: str, after: str = "", *, readable: bool = False) -> list[str]:
-        """The objects and folders directly in a folder that are greater than `after`, sorted. "" is the root.
+        """List the objects and folders directly in `folder` whose names sort after `after`, in order.
 
-        Names that begin with a dot are left out: file systems and tools that copy leave such.
-        readable: so are objects in cold storage.
+        The root folder is "". Names that begin with a dot are omitted, because file systems and copying tools leave
+        such files. With `readable`, objects in cold storage are omitted too.
         """
         names = self._retrying(
             partial(self._store.names, folder and _checked(folder), after, readable=readable)
@@ -133,7 +144,10 @@ class Objects:
         return sorted({name for name in names if name and not name.startswith(".")})
 
     def delete(self, keys: Iterable[str]) -> None:
-        """Durably, in any order. Missing ones are no fault. Empty folders go, in some stores only after a while."""
+        """Delete objects durably and in any order, ignoring missing ones.
+
+        Empty folders disappear, in some stores only after a delay.
+        """
         if checked := [_checked(key) for key in keys]:
             self._store.delete(checked)
 
@@ -142,7 +156,7 @@ def _store_at(location: str) -> Store:
     if location.startswith("s3://"):
         return S3Store(Address.parse(location))
     if not location or "\0" in location or re.match(r"\w+:/", location):
-        # It is not repeated: a URL may have a password.
+        # The message omits the location, because a URL may contain a password.
         raise DataError(
             "archive location must be a directory or s3://bucket/prefix",
             sqlstate="22023",
@@ -152,7 +166,7 @@ def _store_at(location: str) -> Store:
 
 
 def _checked(key: str) -> str:
-    """Keys are read from the archive, too, and none may lead out of it."""
+    """Validate and return a key. Keys are also read from the archive itself, and must not point outside it."""
     is_key = all(name and not name.startswith(".") and "\0" not in name for name in key.split("/"))
     invariant(is_key, f"{key!r} is no key of an archive")
     return key

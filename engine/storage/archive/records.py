@@ -1,12 +1,11 @@
-"""The records of an archive's log, and a segment's bytes: the same for one server and for a cluster.
+"""This module encodes archived WAL records as segments, in the same format for a server and a cluster.
 
     format (1 byte), then each record:
     position (8), time (8), kind (1), length of the transaction's name (1), number of parts (4), the name,
     then each part: shard (4, signed), length (8), bytes
 
-Promises: what was encoded decodes to the same; anything else raises LogDamagedError.
-Leaves to others: checksums (`compression.py`), what operations mean (`operations.py`), putting the records of a
-transaction together (`changes.py`).
+Encoding is lossless, and malformed input raises LogDamagedError. `compression.py` adds checksums, `operations.py`
+interprets the operations, and `changes.py` assembles records into transactions.
 """
 
 from __future__ import annotations
@@ -25,27 +24,32 @@ _PART = struct.Struct("<iQ")
 
 
 class Kind(IntEnum):
-    """The numbers are part of the format."""
+    """A `Kind` is the type of a record. The numbers are part of the stored format."""
 
     COMMIT = 1
-    """The last operations of a transaction, which counts from here on."""
+    """The record holds a transaction's last operations, and commits it."""
     OPERATIONS = 2
-    """Of a transaction that has not ended."""
+    """The record holds operations of a transaction that is still open."""
     ABORT = 3
     CATALOG = 4
-    """Its one part is a catalog file."""
+    """The record's only part is a catalog file."""
     RESTART = 5
-    """The database was opened, or has a new primary: nothing comes of transactions that have not ended."""
+    """The database was opened or has a new primary, which aborts all open transactions."""
 
 
 Record = tuple[int, int, Kind, str, Sequence[tuple[int, bytes]]]
-"""Position, time in microseconds (0 if it is not known), kind, transaction, and (shard, operations) pairs. A plain
-tuple: one is made for each commit, by a thread for which those who commit have to wait."""
+"""A record is (position, time in microseconds or 0 if unknown, kind, transaction, (shard, operations) pairs).
+
+It is a plain tuple because one is built per commit, by a thread that committing sessions have to wait for.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class Stretch:
-    """What a database's log has behind `after`, up to `last`: all that was acknowledged before `until_us`."""
+    """A `Stretch` holds the WAL records at the positions (`after`, `last`].
+
+    Every commit acknowledged before `until_us` is at or before `last`.
+    """
 
     after: int
     last: int
@@ -54,7 +58,7 @@ class Stretch:
 
 
 class Encoder:
-    """Makes one segment after the other. size_bytes: of the operations that it has."""
+    """An `Encoder` builds successive segments. `size_bytes` is the size of the buffered operations."""
 
     def __init__(self) -> None:
         self.size_bytes = 0
@@ -62,11 +66,11 @@ class Encoder:
 
     @property
     def is_empty(self) -> bool:
-        """Whether it has no record."""
+        """Return whether no record is buffered."""
         return not self._pieces
 
     def add(self, record: Record) -> None:
-        """One more record."""
+        """Append a record to the current segment."""
         position, time_us, kind, transaction, parts = record
         pieces = self._pieces
         pieces += (_HEAD.pack(position, time_us, kind, len(transaction), len(parts)), transaction.encode())
@@ -75,13 +79,13 @@ class Encoder:
             self.size_bytes += len(data)
 
     def take(self) -> bytes:
-        """The segment with the records that were added since the last one."""
+        """Return the current segment's bytes, and start a new segment."""
         pieces, self._pieces, self.size_bytes = self._pieces, [], 0
         return b"".join([bytes([FORMAT]), *pieces])
 
 
 def decode(data: bytes, what: str) -> Iterator[Record]:
-    """The records of a segment. what: its name, for errors. Raises LogDamagedError."""
+    """Yield the records of a segment, which `what` names in errors. Raises LogDamagedError."""
     if data[:1] != bytes([FORMAT]):
         raise LogDamagedError(
             f"{what} is not in format {FORMAT}, which this version reads",

@@ -1,8 +1,10 @@
-"""Removing from an archive what no moment within the retention needs.
+"""This module deletes the archive objects that no recovery within the retention period needs.
 
-Promises: every moment from `retention_s` ago on that could be restored before can be after, also if this is cut short:
-a manifest goes before what it needs, and the log from its old end. What cannot be read or told apart stays.
-Leaves to others: when to call it, and making one base backup at a time, which builds on the newest.
+Every restorable point in the last `retention_s` seconds stays restorable, even if the deletion is interrupted. A
+manifest is deleted before the objects that it needs, and the WAL is deleted oldest first. Anything that cannot be read
+or identified is kept.
+
+The caller schedules expiry, and ensures that base backups are taken one at a time, each building on the newest.
 """
 
 from __future__ import annotations
@@ -17,21 +19,24 @@ from .timeline import BASES, BLOCKS, LOG, BaseBackup, Segment, Timeline, new_nam
 HOUR_US = 3600 * 10**6
 
 OVERLAP_US = HOUR_US
-"""So long a former primary may still be at a base backup, when its successor has begun the next."""
+"""A former primary may still be taking a base backup for this long after its successor has started the next."""
 
 SILENCE_MIN_US = 24 * HOUR_US
-"""No other timeline goes sooner: a restored copy with a short retention must not take that of its original."""
+"""Another timeline expires only after being inactive for at least this long.
+
+A restored copy with a short retention must not delete the timeline of its original.
+"""
 
 _EXPIRED = "expired"
-"""An object in a timeline that is being removed. Tells whose it was when the manifests no longer do."""
+"""This object marks a timeline that is being deleted, and identifies its database once the manifests are gone."""
 
 _UNREADABLE = ("55000", "XX001", "F0000", "58P01")
 
 
 def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
-    """Keep the newest whole base backup that is as old as the retention, and all that came after it.
+    """Delete what precedes the newest complete base backup that is at least `retention_s` old.
 
-    Earlier timelines of the same database go when all their moments are too old. Raises errors.Error.
+    Earlier timelines of the same database are deleted once all their recovery points are too old. Raises errors.Error.
     """
     horizon_us = max(now_us - int(retention_s * 1e6), 0)
     bases = {id_: _readable(timeline, id_) for id_ in timeline.base_ids()}
@@ -43,7 +48,8 @@ def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
         timeline.objects.delete(f"{timeline.name}/{BASES}/{id_}" for id_ in bases if id_ < oldest.id)
         bases = {id_: base for id_, base in bases.items() if id_ >= oldest.id}
     kept = [base for base in bases.values() if base is not None]
-    if len(kept) == len(bases):  # A manifest that cannot be read may be put back, and may need anything.
+    # An unreadable manifest may be restored later, and could refer to any object.
+    if len(kept) == len(bases):
         _expire_pieces(timeline, kept, now_us)
         if oldest is not None:
             _expire_log(timeline, min(base.start for base in kept), oldest.end_us)
@@ -52,6 +58,7 @@ def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
 
 
 def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
+    """Return a base backup's manifest, or None if it is unreadable."""
     try:
         return timeline.base(id_)
     except Error as error:
@@ -61,7 +68,7 @@ def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
 
 
 def _is_whole(timeline: Timeline, base: BaseBackup) -> bool:
-    """Whether its pieces are there, and the log that makes them one state. Their content is not read."""
+    """Return whether a backup's pieces and the WAL that makes them consistent exist, without reading them."""
     if timeline.pieces_there(base) != base.pieces:
         return False
     position = base.start
@@ -74,7 +81,7 @@ def _is_whole(timeline: Timeline, base: BaseBackup) -> bool:
 
 
 def _segments(timeline: Timeline, until_us: int) -> Iterator[Segment]:
-    """Those of the hours up to a time, oldest first. The others are far more, and are not even listed."""
+    """Yield the segments up to the hour of `until_us`, oldest first, without listing the many later ones."""
     log, last_hour = f"{timeline.name}/{LOG}", Segment(0, 0, until_us).hour
     for hour in timeline.objects.names(log):
         if hour <= last_hour:
@@ -82,7 +89,7 @@ def _segments(timeline: Timeline, until_us: int) -> Iterator[Segment]:
 
 
 def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> None:
-    """Those that no manifest names, unless they may be of a base backup that is still being made."""
+    """Delete the pieces that no manifest refers to, unless they may belong to a backup in progress."""
     objects, blocks = timeline.objects, f"{timeline.name}/{BLOCKS}"
     needed = {piece.key for base in kept for piece in base.pieces}
     long_ago = new_name(now_us - OVERLAP_US)
@@ -92,9 +99,9 @@ def _expire_pieces(timeline: Timeline, kept: list[BaseBackup], now_us: int) -> N
 
 
 def _expire_log(timeline: Timeline, start: int, end_us: int) -> None:
-    """What is before the oldest base backup. While nothing is written, all segments end at its `start`."""
+    """Delete the WAL before the oldest base backup. On an idle database, all segments end at the backup's `start`."""
     before = [one for one in _segments(timeline, end_us) if one.last <= start and one.until_us < end_us]
-    # The last one stays, to tell that the log reaches `start`.
+    # The last segment is kept as evidence that the WAL reaches `start`.
     timeline.objects.delete(map(timeline.key, before[:-1]))
 
 
@@ -115,7 +122,7 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
 
 
 def _owner(timeline: Timeline, before_us: int) -> str | None:
-    """The database of a timeline that has nothing from a time on. None for others, and where it cannot be told."""
+    """Return the database ID of a timeline that ends before `before_us`; None if it is newer or unidentifiable."""
     try:
         if _EXPIRED in timeline.objects.names(timeline.name):
             return timeline.objects.get(f"{timeline.name}/{_EXPIRED}").decode()
@@ -140,9 +147,10 @@ def _keys(objects: Objects, folder: str) -> list[str]:
 
 
 def remove(objects: Objects, key: str) -> None:
-    """An object, or a folder with all below it, such as the archives of a cluster's groups."""
+    """Delete an object, or a folder recursively, such as the archives of a cluster's groups."""
     below = _keys(objects, key)
-    has_only_objects = key.split("/")[-2] in (BLOCKS, LOG)  # Too many to ask about each.
+    # These folders have too many objects to list each one.
+    has_only_objects = key.split("/")[-2] in (BLOCKS, LOG)
     if has_only_objects or not below:
         objects.delete(below or [key])
     else:

@@ -1,9 +1,10 @@
-"""A bucket of S3, or of what speaks like it, as the store of an archive: `s3://bucket/prefix?endpoint=URL&region=NAME`.
+"""This module stores an archive in an S3-compatible bucket: `s3://bucket/prefix?endpoint=URL&region=NAME`.
 
-Promises: no request waits for ever, and an error that may pass is `retryable`. An object may be larger than one PUT.
-Credentials are found as by Amazon's tools, in the environment, their files or the machine's role, and anew after they
-were refused; they are never in the location or in a message.
-Leaves to others: the bucket, which must exist; the protocol (botocore); what is in the objects (`objects.py`).
+Every request has a timeout, and transient errors are `retryable`. An object may exceed the size of one PUT. As with
+Amazon's tools, credentials come from the environment, the AWS files or the machine's role. They are reloaded after a
+rejection, and never appear in the location or in a message.
+
+The bucket must already exist. botocore implements the protocol, and `objects.py` encodes the objects.
 """
 
 from __future__ import annotations
@@ -26,10 +27,10 @@ CONNECT_TIMEOUT_S = 5.0
 SILENCE_TIMEOUT_S = 20.0
 ATTEMPTS = 3
 PART_BYTES = 64 << 20
-"""Larger objects are uploaded in parts of this size. Amazon takes 5 GB in one PUT, and 10,000 parts."""
+"""Larger objects are uploaded in parts of this size. Amazon allows 5 GB per PUT, and 10,000 parts."""
 _CONNECTIONS = 16
 _COLD = {"GLACIER", "DEEP_ARCHIVE"}
-"""Storage classes whose objects are listed, but cannot be read before they are restored."""
+"""Objects in these storage classes are listed, but cannot be read until they are restored."""
 _TRANSIENT_STATUSES = {408, 429, 500, 502, 503, 504}
 _ADDRESSING_STYLES = ("path", "virtual")
 _DELETED_AT_ONCE = 1000
@@ -42,7 +43,10 @@ _CREDENTIALS_HINT = (
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """The parts of a location. prefix: without a slash at either end. The others: "" for botocore's choice."""
+    """An `Address` is a parsed S3 location.
+
+    `prefix` has no leading or trailing slash. An empty option means botocore's default.
+    """
 
     bucket: str
     prefix: str
@@ -52,7 +56,7 @@ class Address:
 
     @classmethod
     def parse(cls, location: str) -> Address:
-        """Refuses without repeating the location, in which somebody may have put a secret."""
+        """Parse an `s3://` location. Errors do not quote the location, because it may contain a secret."""
         path, _, query = location.removeprefix("s3://").partition("?")
         bucket, _, prefix = path.rstrip("/").partition("/")
         pairs = parse_qsl(query, keep_blank_values=True)
@@ -103,7 +107,7 @@ def _wrong(rule: str) -> DataError:
 
 
 class S3Store:
-    """See `objects.Store`."""
+    """This class implements `objects.Store` on an S3 bucket."""
 
     def __init__(self, address: Address) -> None:
         if find_spec("botocore") is None:
@@ -162,7 +166,10 @@ class S3Store:
                     client.delete_object(Bucket=self._address.bucket, Key=key)
 
     def _delete_together(self, client: Any, keys: list[str]) -> list[str]:
-        """Returns those that are left: not all stores have this request, or know the checksum that it is sent with."""
+        """Delete keys with one bulk request, and return the keys that remain.
+
+        Some stores do not support this request, or the checksum that it is sent with.
+        """
         request = {"Objects": [{"Key": key} for key in keys], "Quiet": True}
         try:
             answer = client.delete_objects(Bucket=self._address.bucket, Delete=request)
@@ -172,12 +179,13 @@ class S3Store:
 
     @contextmanager
     def _asking(self, what: str) -> Iterator[Any]:
+        """Yield the S3 client, and convert any failure to OperationalError."""
         try:
             with self._lock:
                 client = self._client = self._client or _connect(self._address)
             yield client
             self._was_reached = True
-        except Exception as error:  # Those of botocore, of urllib3, and of whatever provides credentials.
+        except Exception as error:  # Errors come from botocore, urllib3 and credential providers.
             sqlstate, reason, hint = _explain(error)
             if sqlstate == "42501":
                 self._client = None
@@ -189,7 +197,7 @@ class S3Store:
             ) from None
 
     def _is_transient(self, error: Exception) -> bool:
-        """Whether the same request may succeed later. A store that has never answered is taken for a wrong address."""
+        """Return whether a retry may succeed. If the store has never responded, its address is presumed wrong."""
         from botocore.exceptions import ClientError
 
         if not isinstance(error, ClientError):
@@ -201,13 +209,13 @@ class S3Store:
 
 
 def _body(content: bytes) -> dict[str, Any]:
-    # Of the checksums by which a store refuses what was damaged on the way, this is the one that all of them know.
+    # MD5 is the only checksum against corruption in transit that all stores support.
     md5 = hashlib.md5(content, usedforsecurity=False).digest()
     return {"Body": content, "ContentMD5": base64.b64encode(md5).decode()}
 
 
 def _upload_in_parts(client: Any, target: dict[str, str], content: bytes) -> None:
-    """The object appears when all parts are there. Those of a failed upload are removed: stores charge for them."""
+    """Write an object atomically by multipart upload. Abort on failure, as stores charge for leftover parts."""
     upload = {**target, "UploadId": client.create_multipart_upload(**target)["UploadId"]}
     try:
         parts = []
@@ -242,7 +250,7 @@ def _connect(address: Address) -> Any:
 
 
 def _explain(error: Exception) -> tuple[str, str, str]:
-    """SQLSTATE, reason and hint. The error's own text is not passed on, as it may quote a request and its token."""
+    """Return the SQLSTATE, reason and hint for an error, omitting its text, which may quote a request's token."""
     from botocore import exceptions
 
     reachable = "Check the endpoint, the network, and that the store is running."

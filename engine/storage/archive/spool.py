@@ -1,8 +1,7 @@
-"""Segments on a node's own disk, until the archive has them. So no log has to wait for a store that is away.
+"""This module spools segments on local disk until they are archived, so a store outage does not block the WAL.
 
-Promises: what `add` has returned for is durable. The newest segment always stays: it tells where the next one begins.
-Safe for threads.
-Leaves to others: what is in the segments, and when they may go (`backup/relay.py`).
+A segment is durable when `add` returns. The newest segment's file is always kept, because it determines where the next
+segment begins. The spool is thread-safe. `backup/relay.py` fills the segments and decides when to remove them.
 """
 
 from __future__ import annotations
@@ -18,17 +17,17 @@ from .compression import check
 from .timeline import Segment
 
 FOLDER = "archive"
-"""In the data directory. It has a spool for the timeline, by its name."""
+"""This folder of the data directory holds the spool, in a subfolder named after the timeline."""
 
 SMALL_BYTES = 32 << 20
-"""So much is kept on a disk that something else has filled: giving it up would help nobody for long."""
+"""A spool up to this size is kept even on a full disk, since dropping it would not help for long."""
 
 _NEW = "new"
 _OWNER = "owner"
 
 
 class Spool:
-    """That of one timeline in a data directory. Methods raise OperationalError."""
+    """A `Spool` holds the pending segments of one timeline. Its methods raise OperationalError."""
 
     def __init__(self, directory: Path, timeline: str) -> None:
         self.path = directory / FOLDER / timeline
@@ -41,22 +40,22 @@ class Spool:
         self._sizes = dict(sorted(found.items()))
         self._newest = max(self._sizes, default=None)
         self.size_bytes = sum(self._sizes.values())
-        """Of the segments that wait."""
+        """This is the total size of the pending segments."""
 
     @property
     def newest(self) -> Segment | None:
-        """The segment that was added last, whether it waits or not."""
+        """Return the most recently added segment, even if it is no longer pending."""
         return self._newest
 
     @property
     def waiting(self) -> list[Segment]:
-        """Those that were not removed, oldest first."""
+        """Return the pending segments, oldest first."""
         with self._lock:
             return list(self._sizes)
 
     @property
     def is_copy(self) -> bool:
-        """Whether it was made in another directory, of which this one is a copy."""
+        """Return whether the spool was copied from another data directory."""
         try:
             return (self.path / _OWNER).read_text() not in ("", str(self.path.stat().st_ino))
         except OSError:
@@ -64,14 +63,14 @@ class Spool:
 
     @property
     def is_too_large(self) -> bool:
-        """Whether it takes more of the disk than it leaves to the database."""
+        """Return whether the spool uses more disk space than it leaves free for the database."""
         try:
             return self.size_bytes > max(shutil.disk_usage(self.path).free, SMALL_BYTES)
         except OSError:
             return False
 
     def claim(self) -> None:
-        """Make it, if it is not there, and note which directory it is in."""
+        """Create the spool directory if needed, and record its inode so that a copy can be detected."""
         try:
             if not (self.path / _OWNER).exists():
                 self.path.parent.mkdir(0o700, exist_ok=True)
@@ -83,7 +82,7 @@ class Spool:
             raise file_error(error, f'cannot write to "{self.path}"') from None
 
     def add(self, segment: Segment, packed: bytes) -> None:
-        """Keep one more, which comes behind the others. One thread at a time."""
+        """Durably append the next segment. Only one thread at a time may call this."""
         self.claim()
         new = self.path / _NEW
         try:
@@ -102,7 +101,10 @@ class Spool:
                 self._unlink(before)
 
     def read(self, segment: Segment) -> bytes:
-        """What a segment that waits was added with. If that is lost it waits no longer, so as to keep no other back."""
+        """Return the packed data of a pending segment.
+
+        A missing or corrupt segment is removed before the error is raised, so that it does not block later segments.
+        """
         path = self.path / segment.name
         try:
             packed = path.read_bytes()
@@ -117,19 +119,19 @@ class Spool:
         return packed
 
     def remove(self, segment: Segment) -> None:
-        """A segment waits no longer."""
+        """Remove a segment from the pending segments."""
         with self._lock:
             self.size_bytes -= self._sizes.pop(segment, 0)
             if segment != self._newest:
                 self._unlink(segment)
 
     def _unlink(self, segment: Segment) -> None:
-        with suppress(OSError):  # If it is found again, it is found to be in the archive.
+        with suppress(OSError):  # A leftover file is later recognized as already archived.
             (self.path / segment.name).unlink()
 
 
 def remove_spools(directory: Path, but: str) -> None:
-    """Remove those of all timelines but one, as far as that can be done."""
+    """Remove the spools of all timelines except `but`, ignoring errors."""
     with suppress(OSError):
         for path in (directory / FOLDER).iterdir():
             if path.name != but and path.name[:1].isdigit():

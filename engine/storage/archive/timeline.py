@@ -1,12 +1,13 @@
-"""One history of a database in an archive: its base backups, and the segments of its log.
+"""This module lays out a timeline, which is one history of a database: its base backups and WAL segments.
 
     <timeline>/bases/<id>                           the manifest of a base backup, written last
-    <timeline>/blocks/<id>/<number>                 the pieces of shard files that this backup has brought
-    <timeline>/log/<hour>/<until>-<after>-<last>    the records behind one position, up to another
+    <timeline>/blocks/<id>/<number>                 the pieces of shard files that this backup uploaded
+    <timeline>/log/<hour>/<until>-<after>-<last>    the records at the positions (after, last]
 
-Promises: nothing is ever written twice with other content, so readers need no lock. Segments may overlap, as those of
-an old and a new primary do: they agree where they do.
-Leaves to others: the bytes of objects (`objects.py`) and segments (`records.py`), removing them (`retention.py`).
+No object is ever rewritten with different content, so readers need no lock. Segments may overlap, as those of an old
+and a new primary do, and agree wherever they overlap.
+
+`objects.py` encodes objects, `records.py` encodes segments, and `retention.py` deletes them.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ from .objects import Objects
 log = logging.getLogger("duckraft.archive")
 
 FORMAT = 1
-"""Of manifests."""
+"""This is the format version of manifests."""
 
 BASES, BLOCKS, LOG = "bases", "blocks", "log"
 
@@ -39,23 +40,26 @@ _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 def moment(time_us: int) -> datetime:
-    """A time of the archive, exactly."""
+    """Convert an archive timestamp to a UTC datetime without rounding."""
     return _EPOCH + timedelta(microseconds=time_us)
 
 
 def shown(time_us: int) -> str:
-    """A time of the archive as messages give it, and as it can be given back."""
+    """Format an archive timestamp for messages, in a form that is also accepted as input."""
     return moment(time_us).isoformat(" ", "microseconds")
 
 
 def new_name(time_us: int) -> str:
-    """One for a timeline or a base backup. Names sort by their times."""
+    """Generate a name for a timeline or base backup. Names sort chronologically."""
     return f"{moment(time_us):%Y%m%dT%H%M%S%f}-{secrets.token_hex(3)}"
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Segment:
-    """Has the records behind `after` up to `last`; with those before, all that was acknowledged before `until_us`."""
+    """A `Segment` identifies the WAL records at the positions (`after`, `last`].
+
+    Together with the earlier segments, it contains every commit acknowledged before `until_us`.
+    """
 
     after: int
     last: int
@@ -63,28 +67,28 @@ class Segment:
 
     @classmethod
     def named(cls, name: str) -> Segment | None:
-        """The one of this name; None for a name of anything else."""
+        """Parse a segment name. Return None if `name` is not one."""
         found = _SEGMENT.fullmatch(name)
         return None if found is None else cls(int(found[2]), int(found[3]), int(found[1]))
 
     @property
     def name(self) -> str:
-        """Names sort by time, so that a store can tell what is new."""
+        """Return the segment's name. Names sort by time, so a store can list just the new segments."""
         return f"{self.until_us:020}-{self.after:020}-{self.last:020}"
 
     def goes_further_than(self, other: Segment) -> bool:
-        """Whether it ends later, by position or, at the same, by time."""
+        """Return whether this segment ends after `other`, comparing positions and then times."""
         return (self.last, self.until_us) > (other.last, other.until_us)
 
     @property
     def hour(self) -> str:
-        """The folder in which it lies."""
+        """Return the name of the hourly folder that holds the segment."""
         return f"{moment(self.until_us):%Y%m%dT%H}"
 
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """A part of a shard's file. key: of its object. digest: SHA-256 of its content."""
+    """A `Piece` is a chunk of a shard file, stored as the object `key`. `digest` is its SHA-256."""
 
     key: str
     digest: str
@@ -93,7 +97,10 @@ class Piece:
 
 @dataclass(frozen=True, slots=True)
 class ShardFile:
-    """name: in the data directory. position: it has the commits of its shard up to here, and no others."""
+    """A `ShardFile` is a backed-up file that contains exactly its shard's commits up to `position`.
+
+    `name` is its name in the data directory.
+    """
 
     number: int
     name: str
@@ -103,10 +110,11 @@ class ShardFile:
 
 @dataclass(frozen=True, slots=True)
 class BaseBackup:
-    """Files of different moments, which the log behind `start` brings to any one from `end`, or `end_us`, on.
+    """A `BaseBackup` is the manifest of shard files that were copied at different times.
 
-    version: of duckraft. catalog: the catalog file as of `catalog_position`. new_bytes: of the pieces that the backup
-    before it did not have.
+    Replaying the WAL after `start` brings them to any point from position `end` (time `end_us`) onward. `version` is
+    the duckraft version, and `catalog` is the catalog file as of `catalog_position`. `new_bytes` is the size of the
+    pieces that the previous backup did not have.
     """
 
     id: str
@@ -122,50 +130,50 @@ class BaseBackup:
 
     @property
     def pieces(self) -> set[Piece]:
-        """Those of all its files."""
+        """Return the pieces of all shard files."""
         return {piece for file in self.files for piece in file.pieces}
 
     @property
     def size_bytes(self) -> int:
-        """Of the shards' files."""
+        """Return the total size of the shard files."""
         return sum(piece.size_bytes for file in self.files for piece in file.pieces)
 
 
 @dataclass(frozen=True, slots=True)
 class Timeline:
-    """All methods raise errors.Error as `Objects` does."""
+    """A `Timeline` accesses one history in an archive. Its methods raise errors.Error as `Objects` does."""
 
     objects: Objects
     name: str
 
     def patient(self, check: Callable[[], None]) -> Timeline:
-        """The same with `Objects.patient`."""
+        """Return a copy that retries failed requests (see `Objects.patient`)."""
         return Timeline(self.objects.patient(check), self.name)
 
     def key(self, segment: Segment) -> str:
-        """That of a segment's object."""
+        """Return the object key of a segment."""
         return f"{self.name}/{LOG}/{segment.hour}/{segment.name}"
 
     def base_ids(self) -> list[str]:
-        """Those of its base backups, oldest first."""
+        """Return the IDs of the base backups, oldest first."""
         return list(filter(_NAME.fullmatch, self.objects.names(f"{self.name}/{BASES}")))
 
     def base(self, id_: str) -> BaseBackup:
-        """The base backup of this id."""
+        """Read the manifest of a base backup."""
         key = f"{self.name}/{BASES}/{id_}"
         return _decoded(self.objects.get(key), key)
 
     def bases(self) -> list[BaseBackup]:
-        """Its base backups, oldest first. One whose manifest is damaged is left out, unless all are."""
+        """Return the base backups, oldest first. Skip damaged manifests, but raise if all are damaged."""
         ids = self.base_ids()
         return list(self._undamaged(ids)) or [self.base(id_) for id_ in ids[-1:]]
 
     def newest_base(self) -> BaseBackup | None:
-        """The last of them whose manifest is not damaged, if there is any."""
+        """Return the newest base backup with an intact manifest, or None."""
         return next(self._undamaged(reversed(self.base_ids())), None)
 
     def pieces_there(self, base: BaseBackup) -> set[Piece]:
-        """Those of a base backup that the store lists, and not in cold storage. They are not read."""
+        """Return the pieces of a backup that the store lists outside cold storage, without reading them."""
         folders = {piece.key.rpartition("/")[0] for piece in base.pieces}
         keys = {
             f"{folder}/{name}" for folder in folders for name in self.objects.names(folder, readable=True)
@@ -173,28 +181,28 @@ class Timeline:
         return {piece for piece in base.pieces if piece.key in keys}
 
     def add_base(self, base: BaseBackup) -> None:
-        """Have a base backup count, whose pieces and log are there."""
+        """Publish a base backup by writing its manifest. Its pieces and WAL must already be archived."""
         manifest = {"format": FORMAT, **asdict(base), "catalog": base.catalog.decode()}
         self.objects.put(f"{self.name}/{BASES}/{base.id}", json.dumps(manifest).encode())
 
     def segments(self, after: int = 0) -> list[Segment]:
-        """Those that end at a position or behind it, by their positions."""
+        """Return the segments that end at or after position `after`, ordered by position."""
         hours = self.objects.names(f"{self.name}/{LOG}")
 
         def begins(hour: str) -> int:
             return min((one.after for one in self._in([hour])), default=0)
 
-        # One hour more: an old primary's segment may be of a later time than the new one's that overlaps it.
+        # Include one more hour: an old primary's segment may have a later time than the new primary's overlapping one.
         first = max(bisect_right(hours, after, key=begins) - 2, 0) if after and len(hours) > 2 else 0
         return sorted(one for one in self._in(hours[first:]) if one.last >= after)
 
     def newer_than(self, known: Segment) -> list[Segment]:
-        """Those of later times than one, by their positions: for who asks again and again."""
+        """Return the segments with a later time than `known`, ordered by position. This suits polling."""
         hours = self.objects.names(f"{self.name}/{LOG}", after=known.hour)
         return sorted([*self._in([known.hour], known.name), *self._in(hours)])
 
     def reach(self, base: BaseBackup) -> Segment | None:
-        """The last segment to which the log goes on from a base backup without a gap."""
+        """Return the last segment that is reachable from a base backup without a gap, or None."""
         reached, position = None, base.start
         for segment in self.segments(base.start):
             if segment.after > position:
@@ -222,7 +230,7 @@ class Timeline:
 
 
 def timelines(objects: Objects) -> list[Timeline]:
-    """Those of an archive, oldest first. Raises errors.Error."""
+    """Return the timelines of an archive, oldest first. Raises errors.Error."""
     return [Timeline(objects, name) for name in objects.names("") if _NAME.fullmatch(name)]
 
 

@@ -1,1 +1,1 @@
-"""Irregular CSV and JSON files, as users' tools save them: their quirks, and what is inferred when reading them."""
+"""This package handles the quirks of irregular CSV and JSON files, and what is inferred when reading them."""

@@ -29,7 +29,10 @@ _Span = tuple[int, int]
 
 @dataclass(frozen=True, slots=True)
 class BlankLines:
-    """How the blank lines of a file are recognized. is_everywhere: rows of separators count also before the end."""
+    """This class detects blank lines.
+
+    With `is_everywhere`, rows of only separators count anywhere, not just at the end.
+    """
 
     delimiter: bytes
     quote: bytes = b'"'
@@ -37,17 +40,20 @@ class BlankLines:
 
     @property
     def separators(self) -> bytes:
-        """The pattern for a line that has no value."""
+        """Return the regular expression for a line that has no values."""
         quote = re.escape(self.quote)
         return rb"(?>[ \t]|%b|%b%b(?!%b))++" % (re.escape(self.delimiter), quote, quote, quote)
 
     def are_in(self, path: Path) -> bool:
-        """Whether a file has any. Raises OSError."""
+        """Return whether a file has blank lines. Raises OSError."""
         with _mapped(path) as data:
             return bool(self._spans(data))
 
     def remove(self, path: Path, name: str) -> Notice | None:
-        """Empty them in a file, and return the notice for the user. name: of the original. Raises OSError."""
+        """Empty the blank lines of a file in place, and return a notice, or None if there were none.
+
+        `name` is the original file's name. Raises OSError.
+        """
         cleaned, line, position = path.with_name(f"{path.name}.cleaned"), 1, 0
         with _mapped(path) as data:
             if not (spans := self._spans(data)):
@@ -66,7 +72,7 @@ class BlankLines:
         trailing = self._trailing(data)
         end = trailing[0][0] if trailing else len(data)
         quote, bounds = re.escape(self.quote), re.escape(self.delimiter) + rb"\r\n"
-        # It matches up to a quoted value that is not closed, or is not closed as the standard requires.
+        # The match ends at a quoted value that is unclosed, or not closed as the standard requires.
         outside_quotes = re.compile(
             b"(?>[^%b]++|(?<![^%b ])%b(?>[^%b]++|%b%b)*+%b(?![^%b ])|(?<=[^%b ])%b)*+"
             % (quote, bounds, quote, quote, quote, quote, quote, bounds, bounds, quote)
@@ -111,7 +117,7 @@ def skipped(name: str, count: int, first_line: int) -> Notice:
 
 
 def _has_indented_line(data: _Bytes, start: int, stop: int, newline: bytes) -> bool:
-    """Whether a line may begin with a space or a tab. This is many times as fast as a search for the pattern."""
+    """Return whether a line may begin with a space or tab. This is much faster than searching for the pattern."""
     import numpy as np
 
     piece = np.frombuffer(data, np.uint8)[start : stop + 1]

@@ -1,6 +1,7 @@
-"""Copies of files that DuckDB would misread: in UTF-8, without a byte order mark and without what old systems put last.
+"""This module writes cleaned copies of files that DuckDB would misread.
 
-That is a closing Ctrl-Z, as DOS has it, or NUL bytes, with which some programs fill the last block.
+A copy is in UTF-8, and has no byte order mark, no trailing Ctrl-Z (from DOS) and none of the trailing NUL bytes with
+which some programs pad the last block.
 """
 
 from __future__ import annotations
@@ -19,19 +20,19 @@ _PIECE_BYTES = 1 << 20
 _DELIMITER_LINE = re.compile(
     rb'\A(?:\xef\xbb\xbf)?"?sep=([^\r\n])"?(?:\r\n|\n|\r)(?=[^\r\n]*\1)', re.IGNORECASE
 )
-"""What tells Excel the delimiter, above the header. DuckDB finds it by itself, and may take this for a row."""
+"""This matches Excel's `sep=` line above the header. DuckDB does not need it, and may read it as a row."""
 _PARQUET = b"PAR1"
-"""What a Parquet file begins and ends with."""
+"""A Parquet file begins and ends with these bytes."""
 _NO_TEXTS = (
     (b"PK\x03\x04", "an Excel workbook or another ZIP archive", "Save its sheet as CSV."),
     (b"\xd0\xcf\x11\xe0", "an old Excel workbook", "Save its sheet as CSV."),
     (_PARQUET, "a Parquet file", "Read it with COPY … (FORMAT parquet) or read_parquet."),
 )
-"""What files begin with that people take for texts."""
+"""These magic numbers identify binary formats that users mistake for text."""
 
 
 def check_is_text(sample: Sample) -> None:
-    """Raise DataError (22021) for a file of a known format that is no text, whatever it is called."""
+    """Raise DataError (22021) if the file has a known binary format, regardless of its name."""
     end = (sample.later or (sample.head,))[-1]
     for beginning, what, hint in _NO_TEXTS:
         # A column may be called PAR1, too.
@@ -40,9 +41,10 @@ def check_is_text(sample: Sample) -> None:
 
 
 def needs_copy(sample: Sample, encoding: str | None, *, is_json: bool, skips: bool = False) -> bool:
-    """Whether DuckDB reads a copy better. encoding: Python's name of a given one. skips: the first lines count.
+    """Return whether DuckDB should read a cleaned copy of the file. Raises DataError (22021).
 
-    Raises DataError (22021).
+    `encoding` is the Python name of the encoding that the user specified. `skips` means that the statement skips a
+    number of leading lines, so none may be removed.
     """
     found = looks_like(sample.head)
     if encoding is None and found.startswith(("utf-16", "utf-32")):
@@ -59,7 +61,7 @@ def needs_copy(sample: Sample, encoding: str | None, *, is_json: bool, skips: bo
 
 
 def mixes_line_ends(sample: Sample) -> bool:
-    """Whether some rows of a CSV file end as on Windows and others do not, which DuckDB refuses."""
+    """Return whether a CSV file mixes CRLF and LF row endings, which DuckDB rejects."""
     texts = (sample.head, *sample.later)
     if (
         all(text.count(b"\r\n") in (0, text.count(b"\n")) for text in texts)
@@ -76,7 +78,7 @@ def mixes_line_ends(sample: Sample) -> bool:
 
 
 def _lines(lines: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:
-    """Each line, and whether a row ends with it: it does not inside of quotes."""
+    """Yield each line and whether it ends a row. A line break inside quotes does not."""
     is_quoted = False
     for line in lines:
         is_quoted ^= line.count(b'"') % 2 == 1
@@ -84,19 +86,16 @@ def _lines(lines: Iterable[bytes]) -> Iterator[tuple[bytes, bool]]:
 
 
 def without_end(data: bytes) -> bytes:
-    """The last bytes of a text without those that are none.
-
-    A line break behind them would make them a value: whoever writes such values ends their line.
-    """
+    """Strip trailing Ctrl-Z and NUL bytes. If a line break follows them, they are part of a value and stay."""
     return data.rstrip(b"\x1a\0")
 
 
 def write_copy(
     path: Path, copy: Path, encoding: str | None, *, has_one_line_end: bool = True, skips: bool = False
 ) -> None:
-    """Write the copy. Raises DataError (22021) for bytes that the encoding does not have, and OSError.
+    """Write a cleaned copy of a file. Raises DataError (22021) for bytes invalid in the encoding, and OSError.
 
-    has_one_line_end: if not, all rows of the copy end in the same way. skips: the first lines count, so they stay.
+    If `has_one_line_end` is false, row endings are normalized. `skips` keeps all leading lines, as in `needs_copy`.
     """
     with path.open("rb") as source, copy.open("wb") as target:
         decoder = None if encoding in (None, UTF_8) else decoder_of(encoding, source.read(HEAD_BYTES))
@@ -120,7 +119,7 @@ def write_copy(
 
 
 def _recoded(decoder: codecs.IncrementalDecoder, piece: bytes, path: Path) -> bytes:
-    """The next bytes of a file as UTF-8; none: it ends."""
+    """Transcode the next piece of a file to UTF-8. An empty piece marks the end of the file."""
     try:
         return decoder.decode(piece, final=not piece).encode()
     except UnicodeDecodeError as error:
@@ -129,7 +128,7 @@ def _recoded(decoder: codecs.IncrementalDecoder, piece: bytes, path: Path) -> by
 
 
 def _cut_end(path: Path, size: int) -> None:
-    """Take away from the end what is no text."""
+    """Truncate the file's trailing Ctrl-Z and NUL bytes."""
     with path.open("r+b") as file:
         while size:
             start = max(size - _PIECE_BYTES, 0)

@@ -1,7 +1,7 @@
-"""What DuckDB guesses about a CSV or JSON file without a word, where the file can be read in another way.
+"""This module reports what DuckDB silently guesses about a CSV or JSON file that could be read another way.
 
-Promises: nothing is told of a file that is plain, and looking at one asks DuckDB nothing. Only where the texts leave
-something open, the first rows are compared with what DuckDB makes of them.
+An unambiguous file produces no notice, and checking it runs no DuckDB query. Only if the raw text is ambiguous are its
+first rows compared with DuckDB's interpretation.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from .sample import Sample
 _ROWS_TO_COMPARE = 50
 _TITLE_CHARACTERS = 60
 _SAYS_NOTHING = re.compile(r'#|"?sep=.?"?$', re.IGNORECASE)
-"""Comments, and what tells spreadsheets the delimiter."""
+"""This matches comments, and the `sep=` line that gives spreadsheets the delimiter."""
 _DATE = re.compile(r"\s*(\d{1,2})([/.-])(\d{1,2})\2(\d{4}|\d\d)(?:[ T].*)?\s*")
 _ORDERS = {"day": "dmy", "month": "mdy", "year": "ymd"}
-"""In which order the parts of a date can be, by the first of them."""
+"""These are the possible orders of a date's fields, keyed by the first field."""
 _THREE_DIGITS = re.compile(r"\s*[+-]?[1-9]\d{0,2}\.\d{3}\s*")
 _DECIMAL_POINT = re.compile(r"\s*[+-]?\d*\.\d+\s*")
 _DECIMAL_COMMA = re.compile(r"\s*[+-]?[\d.]*\d,\d+\s*")
@@ -39,16 +39,16 @@ _NUMBERS = ("FLOAT", "DOUBLE", "DECIMAL", *_INTEGERS)
 _FORMATS = frozenset({"dateformat", "date_format", "timestampformat", "timestamp_format"})
 
 _Judge = Callable[[Sequence[Column], Sequence[Row]], Notice | None]
-"""Says what there is to tell, given the columns and the first rows as DuckDB reads them."""
+"""A check receives the columns and first rows as DuckDB reads them, and returns a notice or None."""
 
 
 @dataclass(frozen=True, slots=True)
 class Reading:
-    """How a statement reads a file.
+    """A `Reading` describes how a statement reads a file.
 
-    read: the columns, and up to so many rows. options: the names of those that it gives. delimiter: if that is one.
-    filled: the columns of a table that it fills one after the other, if it does. has_types: the values get their types
-    from those, not from the file.
+    `read` returns the columns and up to the given number of rows. `options` names the options that the statement
+    specifies, and `delimiter` is the specified delimiter, if any. `filled` lists the table columns that the statement
+    fills by position. With `has_types`, the values take their types from these columns instead of from the file.
     """
 
     read: Callable[[int], tuple[Sequence[Column], Sequence[Row]]]
@@ -60,7 +60,7 @@ class Reading:
 
 
 def notices(sample: Sample, reading: Reading) -> list[Notice]:
-    """What the user should know about how a file is read."""
+    """Return notices about the ambiguous choices that DuckDB makes in reading a file."""
     grid = take_json_grid(sample) if reading.is_json else take_grid(sample, reading.delimiter)
     if grid is None:
         return []
@@ -71,7 +71,7 @@ def notices(sample: Sample, reading: Reading) -> list[Notice]:
     try:
         columns, rows = reading.read(_ROWS_TO_COMPARE)
     except Error:
-        return []  # The statement itself will say it.
+        return []  # The statement itself will report the error.
     if reading.is_json:
         places = {column.name: at for at, column in enumerate(columns)}
         if not places.keys() >= set(grid.rows[0]):
@@ -86,6 +86,7 @@ def notices(sample: Sample, reading: Reading) -> list[Notice]:
 
 
 def _doubts(grid: Grid, file: str, reading: Reading) -> Iterator[_Judge]:
+    """Yield a check for each ambiguity in the raw text."""
     options = reading.options
     if not options & {"skip", "header"}:
         if any(line.strip() and not _SAYS_NOTHING.match(line) for line in grid.above):
@@ -104,7 +105,7 @@ def _doubts(grid: Grid, file: str, reading: Reading) -> Iterator[_Judge]:
         and not _is_named(grid.rows[0], reading.filled)
     ):
         yield partial(_first_row_lost, file, grid.rows[0])
-    # What stays a text is not guessed about.
+    # DuckDB infers nothing for VARCHAR columns.
     values = [[] if types[at : at + 1] == ["VARCHAR"] else _values(grid, at) for at in range(grid.width)]
     if not options & _FORMATS:
         for at, texts in enumerate(values):
@@ -123,17 +124,17 @@ def _doubts(grid: Grid, file: str, reading: Reading) -> Iterator[_Judge]:
 
 
 def _losses(grid: Grid, at: int, texts: Sequence[str], reading: Reading) -> tuple[re.Pattern[str], ...]:
-    """What would be lost of a column's texts in an integer, if that is what the column is or seems to be."""
+    """Return patterns for the values that would lose information, if the column is or looks like an integer."""
     if reading.has_types:
         is_integer = at < len(reading.filled) and reading.filled[at].type in _INTEGERS
         return (_FRACTION,) if is_integer else ()
-    # DuckDB has seen the first rows, and knows better.
+    # DuckDB infers the type from the first rows, so only later rows are at risk.
     seems_integer = bool(grid.later) and all(map(_WHOLE.fullmatch, texts[:_ROWS_TO_COMPARE]))
     return (_FRACTION, _LEADING_ZERO) if seems_integer else ()
 
 
 def _values(grid: Grid, at: int) -> list[str]:
-    """The texts of a column that are not empty, without its name."""
+    """Return the non-blank cells of a column, without its header."""
     cells = [row[at] for row in grid.rows]
     if not any(pattern.fullmatch(cells[0]) for pattern in (_WHOLE, _DECIMAL_POINT, _DATE)):
         del cells[0]
@@ -153,7 +154,7 @@ def _title_passed_over(file: str, above: Sequence[str], _: Sequence[Column], __:
 
 
 def _has_title_for_header(grid: Grid) -> bool:
-    """Whether the first line leaves names out, and the next that is not empty has them all, above other values."""
+    """Return whether the first line lacks some names, while the next non-empty line looks like a full header."""
     first, *others = grid.rows
     names, *values = [row for row in others if any(row)] or [[]]
     if not first[0] or not names or not all(names) or first.count("") < min(2, grid.width - 1):
@@ -188,11 +189,11 @@ def _one_column(file: str, grid: Grid) -> Notice:
     )
 
 
-# A first row that may be no header.
+# A first row that may not be a header.
 
 
 def _is_named(header: Sequence[str], columns: Sequence[Column]) -> bool:
-    """Whether any name of the header is that of a column."""
+    """Return whether any header field names one of the columns."""
     return not {name.strip().lower() for name in header}.isdisjoint(column.name.lower() for column in columns)
 
 
@@ -212,13 +213,13 @@ def _first_row_lost(
 
 
 def is_other_order(header: Sequence[str], filled: Sequence[str]) -> bool:
-    """Whether a name of the header is that of a column which gets the values of another one."""
+    """Return whether the header names a column at a different position than the load fills it from."""
     places = {name.lower(): at for at, name in enumerate(filled)}
     return any(places.get(name.strip().lower(), at) != at for at, name in enumerate(header))
 
 
 def other_order(what: str, header: Sequence[str], filled: Sequence[str], hint: str) -> Notice:
-    """That the columns of a table get the values of others. what: has the header."""
+    """Return the warning that the header of the source `what` lists the target columns in another order."""
     return Notice(
         f"{what}: the column order in the header ({', '.join(header)}) differs from the target columns "
         f"({', '.join(filled)})",
@@ -231,14 +232,14 @@ def other_order(what: str, header: Sequence[str], filled: Sequence[str], hint: s
 
 
 def _readings(text: str) -> dict[str, tuple[int, int, int]]:
-    """Year, month and day of a text by what comes first in it, for each way in which it can be a date."""
+    """Return each valid (year, month, day) interpretation of a text, keyed by the field that comes first."""
     found = _DATE.fullmatch(text)
     if found is None:
         return {}
     parts = int(found[1]), int(found[3]), int(found[4])
     readings = {}
     for first, order in _ORDERS.items():
-        # Nobody writes a point behind a month that comes first.
+        # Month-first dates are not written with dots.
         if (first == "year" and len(found[4]) == 4) or (first == "month" and found[2] == "."):
             continue
         year, month, day = (parts[order.index(part)] for part in "ymd")
@@ -248,7 +249,7 @@ def _readings(text: str) -> dict[str, tuple[int, int, int]]:
 
 
 def _common_readings(texts: Sequence[str]) -> list[str]:
-    """What can come first in all of these dates; nothing if it makes no difference."""
+    """Return the fields that could come first in all of these dates, or [] if the choice makes no difference."""
     readings = [_readings(text) for text in texts]
     common = [first for first in _ORDERS if readings and all(first in one for one in readings)]
     matters = any(len({one[first] for first in common}) > 1 for one in readings)
@@ -281,17 +282,17 @@ def _day_or_month(
 
 
 def _format(found: re.Match[str], first: str) -> str:
-    """That of a date, as DuckDB's options have it."""
+    """Return the format string of a matched date, for DuckDB's date and timestamp format options."""
     parts = {"d": "%d", "m": "%m", "y": "%Y" if len(found[4]) == 4 else "%y"}
     time = ("", " %H:%M", " %H:%M:%S")[min(found[0].count(":"), 2)]
     return found[2].join(parts[part] for part in _ORDERS[first]) + time
 
 
-# A point that may part thousands.
+# A point that may be a thousands separator.
 
 
 def _with_three_digits(grid: Grid, values: Sequence[Sequence[str]]) -> list[int]:
-    """The columns in whose numbers a point may part thousands: where a comma would be the decimal separator."""
+    """Return the columns whose points may be thousands separators, if the file seems to use decimal commas."""
     if grid.delimiter == ",":
         return []
     found = []
@@ -302,7 +303,7 @@ def _with_three_digits(grid: Grid, values: Sequence[Sequence[str]]) -> list[int]
         if not pointed:
             continue
         if not all(map(_THREE_DIGITS.fullmatch, pointed)):
-            return []  # This one shows what a point means in the file.
+            return []  # This column shows that the file uses decimal points.
         if not any(map(_FOUR_DIGITS.fullmatch, texts)):
             found.append(at)
     return found if has_comma else []
@@ -320,11 +321,11 @@ def _point(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> N
     )
 
 
-# What a number loses.
+# Loss of precision.
 
 
 def _loses_digits(text: str) -> bool:
-    """Whether a DOUBLE does not have all digits of an integer."""
+    """Return whether the text is an integer that a DOUBLE cannot represent exactly."""
     return _LONG.fullmatch(text) is not None and Decimal(float(text)) != Decimal(text)
 
 

@@ -1,4 +1,4 @@
-"""In which encoding a text is, as somebody names it and as its bytes look."""
+"""This module resolves the names of text encodings, and detects an encoding from a file's bytes."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from ...errors import DataError, ProgrammingError
 
 UTF_8 = "utf-8"
 OTHER = "cp1252"
-"""What bytes most often are that are not UTF-8: each of them means something in it."""
+"""This is the most likely encoding of text that is not valid UTF-8."""
 _MARKS = (
     (codecs.BOM_UTF8, UTF_8),
     (codecs.BOM_UTF32_LE, "utf-32"),
@@ -17,7 +17,7 @@ _MARKS = (
     (codecs.BOM_UTF16_LE, "utf-16"),
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
-"""What a text begins with that says so. The mark of UTF-16 begins that of UTF-32."""
+"""These byte order marks identify an encoding. UTF-32 precedes UTF-16, whose mark is a prefix of its own."""
 _OF_POSTGRESQL = {
     "sql_ascii": UTF_8,
     "unicode": UTF_8,
@@ -31,11 +31,11 @@ _SHOWN = {"cp1252": "Windows-1252", "utf-16-le": "UTF-16LE", "utf-16-be": "UTF-1
 
 
 def codec_of(name: str) -> str:
-    """Python's name of an encoding that PostgreSQL, DuckDB or anybody else calls `name`. Raises ProgrammingError."""
+    """Return the Python codec name for an encoding name of PostgreSQL, DuckDB or Python. Raises ProgrammingError."""
     folded = name.strip().lower()
     found = _OF_POSTGRESQL.get(folded, _WINDOWS.sub(r"cp\1", folded))
     try:
-        "".encode(found)  # Python has codecs of other things, too.
+        "".encode(found)  # This rejects codecs that are not text encodings.
         return codecs.lookup(found).name
     except LookupError:
         raise ProgrammingError(
@@ -46,12 +46,12 @@ def codec_of(name: str) -> str:
 
 
 def looks_like(data: bytes) -> str:
-    """The encoding in which a text seems to be that begins with these bytes; UTF-8 if nothing speaks against it."""
+    """Guess the encoding of a text from its first bytes, defaulting to UTF-8."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding
     if b"\0" in data:
-        # Texts have few characters beyond Latin: every other byte is zero.
+        # Most characters are usually Latin, so every other byte of UTF-16 is zero.
         pairs = len(data) // 2
         for at, encoding in ((1, "utf-16-le"), (0, "utf-16-be")):
             if pairs and data[at::2].count(0) > pairs * 0.7 and data[1 - at :: 2].count(0) < pairs * 0.1:
@@ -64,7 +64,7 @@ def looks_like(data: bytes) -> str:
 
 
 def decoder_of(encoding: str, head: bytes) -> codecs.IncrementalDecoder:
-    """What decodes a text that begins with these bytes. Without a byte order mark UTF-16 is as Windows has it."""
+    """Return a decoder for a text that begins with `head`. Without a byte order mark, little-endian is the default."""
     if encoding in ("utf-16", "utf-32") and not any(head.startswith(mark) for mark, _ in _MARKS):
         found = looks_like(head)
         encoding = found if found.startswith(f"{encoding}-") else f"{encoding}-le"
@@ -72,10 +72,10 @@ def decoder_of(encoding: str, head: bytes) -> codecs.IncrementalDecoder:
 
 
 def shown(encoding: str) -> str:
-    """An encoding for people."""
+    """Return the display name of an encoding."""
     return _SHOWN.get(encoding, encoding.upper())
 
 
 def refusal(what: str, encoding: str, hint: str) -> DataError:
-    """That a text is not UTF-8, but seems to be in another encoding."""
+    """Return the error for a text that is not UTF-8 but appears to be in `encoding`."""
     return DataError(f"{what} is not UTF-8: it looks like {shown(encoding)}", sqlstate="22021", hint=hint)

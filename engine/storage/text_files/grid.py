@@ -1,4 +1,4 @@
-"""The first rows of a CSV or JSON file as texts, before anybody has guessed what they mean."""
+"""This module parses a sample of a CSV or JSON file into rows of raw text, without inferring types."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from .sample import Sample
 _DELIMITERS = ",;\t|"
 _ROWS_TO_JUDGE = 20
 _DATE = re.compile(r"\d\d?-\d\d?-\d\d")
-"""How dates begin that DuckDB finds in JSON, where it is open what the numbers mean."""
+"""This matches the start of JSON strings that DuckDB reads as dates although their field order is ambiguous."""
 NUMBER = re.compile(r"\s*[+-]?\d[\d.,/:-]*\s*")
-"""Matches numbers, dates and times, which are no column names."""
+"""This matches numbers, dates and times, which are not column names."""
 _LINE_END = re.compile(r"\r\n|\n|\r")
 
 NumberedRow = tuple[int, list[str] | None]
@@ -25,9 +25,10 @@ NumberedRow = tuple[int, list[str] | None]
 
 @dataclass(frozen=True, slots=True)
 class Grid:
-    """Rows of equal width. above: the lines that stand above the first of them. later: rows from further behind.
+    """A `Grid` holds sampled rows of equal width.
 
-    odd: the first line that has another width, if there is one.
+    `above` has the lines before the first row, and `later` has rows from further into the file. `odd` is the first line
+    of a different width, if any.
     """
 
     delimiter: str
@@ -38,12 +39,12 @@ class Grid:
 
     @property
     def width(self) -> int:
-        """How many columns there are."""
+        """Return the number of columns."""
         return len(self.rows[0])
 
 
 def take_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
-    """That of a file whose text is UTF-8; None if no rows can be made out. delimiter: if it is known."""
+    """Parse a sample of UTF-8 CSV, guessing the delimiter if none is given. Return None if it has no rows."""
     texts = [piece.decode("utf-8-sig", "replace") for piece in sample.whole_lines()]
     lines = _LINE_END.split(texts[0])
     if not lines:
@@ -66,7 +67,7 @@ def take_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
 
 
 def take_json_grid(sample: Sample) -> Grid | None:
-    """That of a JSON file: its first row has the keys of the first object. None if objects cannot be made out."""
+    """Parse a JSON sample into a grid headed by the first object's keys. Return None if it has no objects."""
     texts = [piece.decode("utf-8-sig", "replace") for piece in sample.whole_lines()]
     first, *others = [[*_objects(text)] for text in texts]
     if not first:
@@ -80,7 +81,7 @@ def take_json_grid(sample: Sample) -> Grid | None:
 
 
 def _objects(text: str) -> Iterator[dict[str, Any]]:
-    """The objects that begin a line, or stand in an array. Numbers are texts, so that none loses a digit."""
+    """Yield the objects of JSON lines or a JSON array. Numbers stay strings, so that they lose no digits."""
     decoder = json.JSONDecoder(parse_int=_Number, parse_float=_Number)
     position = text.find("{")
     while position >= 0:
@@ -93,13 +94,13 @@ def _objects(text: str) -> Iterator[dict[str, Any]]:
 
 
 class _Number(str):
-    """The digits of a number."""
+    """This type marks a string as the text of a JSON number."""
 
     __slots__ = ()
 
 
 def _text(value: Any) -> str:
-    """What stands for a value in a grid: a number's digits, or a text that DuckDB may take for a date."""
+    """Return the grid cell for a JSON value: the text of a number or possible date, and "" otherwise."""
     is_read = isinstance(value, _Number) or (isinstance(value, str) and _DATE.match(value) is not None)
     return str(value) if is_read else ""
 
@@ -118,7 +119,7 @@ def numbered_rows(lines: Iterable[str], delimiter: str, quote: str = '"') -> Ite
 
 
 def _line_of_row(lines: Sequence[str], delimiter: str, width: int) -> int:
-    """The line in which the first row of this width begins; a row may have line breaks in quotes."""
+    """Return the index of the line where the first row of this width begins. Quoted values may span lines."""
     reader = csv.reader(lines, delimiter=delimiter)
     start = 0
     try:
@@ -132,7 +133,7 @@ def _line_of_row(lines: Sequence[str], delimiter: str, width: int) -> int:
 
 
 def _rows(lines: Sequence[str], delimiter: str) -> list[list[str]]:
-    """The rows of these lines, without blank ones."""
+    """Parse lines into rows, skipping blank ones."""
     try:
         return [row for row in csv.reader(lines, delimiter=delimiter) if row]
     except csv.Error:

@@ -17,10 +17,10 @@ _NO_LETTERS = re.compile(r"[\W_]+")
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """The header of a file.
+    """A `Header` describes the header row of a file.
 
-    skip: the number of lines above it. names: its fields. columns: the column that each names, or None. padding: the
-    number of empty fields that follow these, with which a spreadsheet may end each line.
+    `skip` is the number of lines above it, and `names` are its fields. `columns` has the table column that each field
+    names, or None. `padding` counts the trailing empty fields, which a spreadsheet may add to every line.
     """
 
     skip: int
@@ -29,7 +29,7 @@ class Header:
     padding: int
 
     def is_in_order(self, columns: Sequence[str]) -> bool:
-        """Whether loading by position gives each named column its own values."""
+        """Return whether loading by position gives each named column its own values."""
         return len(self.columns) == len(columns) and all(
             named in (None, column) for named, column in zip(self.columns, columns, strict=True)
         )
@@ -78,7 +78,7 @@ def _count(row: Sequence[str]) -> int:
 
 
 def _first_rows(sample: Sample, delimiter: str | None) -> list[tuple[int, list[str]]]:
-    """Return the first rows, each after the number of lines above it."""
+    """Return the first non-empty rows as (number of preceding lines, row) pairs."""
     if (grid := take_grid(sample, delimiter)) is None:
         return []
     lines = StringIO(next(sample.whole_lines()).decode("utf-8-sig", "replace"), newline="")

@@ -45,7 +45,7 @@ _NUMBERS = re.compile(r"DECIMAL|DOUBLE|FLOAT|\w*INT(?:EGER)?$")
 
 @dataclass(frozen=True, slots=True)
 class Load:
-    """A COPY of CSV. columns: those that it fills. delimiter: if it gives one. options: by name, as SQL."""
+    """A `Load` describes a COPY from CSV: its target columns, its delimiter if specified, and its options as SQL."""
 
     columns: Sequence[Column]
     delimiter: str | None
@@ -54,7 +54,7 @@ class Load:
 
 @dataclass(frozen=True, slots=True)
 class Fault:
-    """What is wrong with a line, and what the user can do. sqlstate: empty for that of the original error."""
+    """A `Fault` gives the cause and remedy for a bad line. An empty `sqlstate` keeps the original error's code."""
 
     line: int
     cause: str
@@ -63,9 +63,9 @@ class Fault:
 
 
 def explained(error: Error, files: Mapping[str, str], load: Load) -> Error:
-    """Return a short error for one that a load has raised, or the same one if the file is not its cause.
+    """Return a concise replacement for a load's error, or the same error if the file is not its cause.
 
-    files: the names that the user knows, by the paths that DuckDB has read.
+    `files` maps the paths that DuckDB read to the names that the user knows.
     """
     about_csv, named = _ABOUT_CSV.search(error.message), _FILE.search(error.message)
     path = next(iter(files)) if len(files) == 1 else "" if named is None else named[1] or named[2]
@@ -101,9 +101,9 @@ def header_fault(
     *,
     is_file: bool = True,
 ) -> Fault | None:
-    """Return what is wrong with the place or the order of the header, for a load with these options.
+    """Return the fault in the header's position or column order for a load with these options, or None.
 
-    is_file: False for COPY FROM STDIN, which has no BY NAME and detects nothing.
+    `is_file` is false for COPY FROM STDIN, which has neither BY NAME nor format detection.
     """
     if (header := find_header(sample, columns, delimiter)) is None:
         return None
@@ -130,7 +130,7 @@ def header_fault(
 
 
 def _has_title(sample: Sample, lines: int) -> bool:
-    """Whether the first lines would be taken for rows. DuckDB itself skips those that have too few fields."""
+    """Return whether title lines would be read as rows. DuckDB itself skips those with too few fields."""
     grid = take_grid(sample)
     return grid is None or len(grid.above) < lines
 
@@ -168,7 +168,7 @@ def _irregular_row(rows: Iterator[NumberedRow], sample: Sample, load: Load, titl
 
 
 def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sample, load: Load) -> Fault:
-    """Return the fault that DuckDB has found in a record. Its number is not the line's if values have line breaks."""
+    """Return the fault that DuckDB found in a record. Record and line numbers differ if values have line breaks."""
     line, row = (
         next(islice(rows, record - 1, None), (record, None)) if record <= _ROWS_TO_READ else (record, None)
     )
@@ -212,7 +212,7 @@ def _bad_quotes(line: int) -> Fault:
 
 
 def _remedy(value: str, kind: str) -> str:
-    """Return what makes a value loadable that could not be converted to a type."""
+    """Return advice on how to load a value that could not be converted to the type `kind`."""
     text = value.strip()
     if not text or _NO_VALUE.fullmatch(text):
         return f"specify NULL {quote_string(value)} if it means no value"

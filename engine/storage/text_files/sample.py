@@ -1,6 +1,6 @@
-"""A bounded look into a file: its first kilobytes, some from between, its last ones.
+"""This module samples a bounded number of bytes from the start, middle and end of a file.
 
-Promises: a file is never read as a whole, and nothing is read that can be read only once, such as a pipe.
+It never reads a large file in full, and never reads a source that can be read only once, such as a pipe.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _COMPRESSED = (_GZIP, b"\x28\xb5\x2f\xfd")
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """Bytes of a file. head: from its beginning. later: whole lines from behind that, the last one from its end."""
+    """A `Sample` holds a file's first bytes (`head`) and blocks of whole lines up to the file's end (`later`)."""
 
     path: str
     size: int
@@ -33,23 +33,26 @@ class Sample:
 
     @property
     def is_whole(self) -> bool:
-        """Whether the head is all of the file."""
+        """Return whether `head` is the entire file."""
         return len(self.head) == self.size
 
     def whole_lines(self) -> Iterator[bytes]:
-        """The head without a last line that goes on behind it, then what is later."""
+        """Yield `head` without its incomplete last line, and then the later blocks."""
         yield self.head if self.is_whole else self.head[: self.head.rfind(b"\n") + 1]
         yield from self.later
 
 
 def local_name(name: str) -> str:
-    """A file's name, or a pattern, as the operating system has it."""
+    """Convert a file name or pattern to a local path, removing `file://` and expanding `~`."""
     return str(Path(name.removeprefix("file://")).expanduser())
 
 
 def files_meant(name: str, ending: str) -> list[Path]:
-    """The files that DuckDB reads by a name, in its order: one, those of a pattern, or all with the ending in a
-    directory. One that is not there is among them."""
+    """Return the files that DuckDB reads for a name, in DuckDB's order.
+
+    The name is a file, a glob pattern, or a directory, which stands for all its files with the extension `ending`. A
+    path that does not exist is returned as it is.
+    """
     path = Path(local_name(name))
     if path.is_dir():
         return sorted(path.rglob(f"*.{ending}"))
@@ -61,7 +64,7 @@ def files_meant(name: str, ending: str) -> list[Path]:
 
 
 def take_sample(path: Path) -> Sample | None:
-    """That of a file; None of what is no file here that can be read twice."""
+    """Sample a file. Return None if it is not a readable, regular local file, or is compressed with zstd."""
     try:
         status = path.stat()
         if not S_ISREG(status.st_mode):
@@ -75,11 +78,11 @@ def take_sample(path: Path) -> Sample | None:
             count = min(_BLOCKS, room // _BLOCK_BYTES + 1) if room > 0 else 0
             for at in range(1, count + 1):
                 file.seek(max(len(head), len(head) + room * at // count - _BLOCK_BYTES))
-                # What stands before the first line break belongs to a line that begins earlier.
+                # The bytes before the first line break belong to a line that begins earlier.
                 _, _, lines = file.read(_BLOCK_BYTES).partition(b"\n")
                 later.append(lines if at == count else lines[: lines.rfind(b"\n") + 1])
     except (OSError, ValueError):
-        return None  # Whoever reads it says what is wrong.
+        return None  # The actual read will report the error.
     return Sample(str(path), status.st_size, head, tuple(later))
 
 

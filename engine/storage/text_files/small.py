@@ -1,4 +1,4 @@
-"""Small text files that people write for us: settings, scripts, passwords."""
+"""This module reads small hand-written text files, such as settings, scripts and passwords."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from .encoding import OTHER, UTF_8, looks_like, refusal
 
 
 def as_text(data: bytes, what: str) -> str:
-    """The text of a file, as `decoded` has it, with line ends that are all `\\n`."""
+    """Decode a file's bytes like `decoded`, and normalize line endings to LF."""
     return decoded(data, what).replace("\r\n", "\n").replace("\r", "\n")
 
 
 def decoded(data: bytes, what: str) -> str:
-    """The text of a file in UTF-8, without a byte order mark and a closing Ctrl-Z.
+    """Decode a file's bytes as UTF-8, dropping a byte order mark and a trailing Ctrl-Z.
 
-    what: names it in messages. Raises DataError (22021), which names the encoding that it seems to be in.
+    `what` names the file in errors. Raises DataError (22021), which names the likely encoding.
     """
     found = looks_like(data)
     try:
@@ -30,10 +30,10 @@ def decoded(data: bytes, what: str) -> str:
 
 
 def read_small(path: Path) -> str:
-    """All of a file, as `as_text` has it. Raises DataError, OSError."""
+    """Read a whole text file with normalized line endings. Raises DataError or OSError."""
     return as_text(path.read_bytes(), str(path))
 
 
 def read_script(path: Path) -> str:
-    """All of a file of SQL, as `decoded` has it: line ends may stand in its values. Raises DataError, OSError."""
+    """Read an SQL script, keeping its line endings, which may be inside literals. Raises DataError or OSError."""
     return decoded(path.read_bytes(), str(path))

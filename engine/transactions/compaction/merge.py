@@ -23,7 +23,7 @@ _STEP_BYTES, _MEMORY_SHARE = 64 << 20, 16
 _SAMPLE_ROWS = 256
 _SORTED_RUNS = 4
 _OPEN_GROUPS = 3
-"""A step chooses among no more rows than so many row groups have. Unsorted rows beyond that take another pass."""
+"""A step chooses among at most this many row groups' worth of rows. More unsorted rows take another pass."""
 
 
 def blocks_by_group(
@@ -32,7 +32,7 @@ def blocks_by_group(
     groups: Sequence[RowGroup],
     terms: Sequence[tuple[str, str]],
 ) -> dict[Zone, list[Zone]]:
-    """Scan the sort key of a table, and return the blocks of each row group. terms: as `sort_terms` gives them."""
+    """Scan a table's sort key, and return the blocks of each row group. `terms` come from `sort_terms`."""
     starts, found = [group.start for group in groups], dict[int, list[Zone]]()
     key = ", ".join(f"{value}, '{direction}'" for value, direction in terms)
     # Row groups begin at any rowid, so a block that has rows of several is divided.
@@ -67,7 +67,7 @@ def _position_among(starts: Sequence[int], first: int, end: int) -> str:
 
 
 def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_bytes: int | None) -> int:
-    """Return how many rows a step may sort in memory, judging by the text of some. limit_bytes: `memory_limit`."""
+    """Return how many rows a step may sort in memory, from a sample. `limit_bytes` is the `memory_limit`."""
     sample = f"(FROM {table.source} WHERE {among(step)} LIMIT {_SAMPLE_ROWS})"
     (widths,) = duck.rows(
         connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
@@ -77,7 +77,7 @@ def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_
 
 
 class Merge:
-    """One pass over some blocks. is_exact: whether each step so far has had the lowest of all remaining rows."""
+    """A `Merge` is one pass over some blocks. `is_exact` holds while every step has seen the lowest remaining rows."""
 
     def __init__(self, table: ShardTable, blocks: Sequence[Zone]) -> None:
         self.rows = rows_in(blocks)

@@ -23,7 +23,10 @@ Step = list[range]
 
 @dataclass(frozen=True, slots=True)
 class RowGroup:
-    """A DuckDB row group. rows: includes deleted ones. size_bytes: 0 until it is in a file. start: its first rowid."""
+    """A `RowGroup` describes a DuckDB row group whose first rowid is `start`.
+
+    `rows` includes deleted rows. `size_bytes` is 0 until the row group is in a file.
+    """
 
     rows: int
     size_bytes: int
@@ -32,17 +35,17 @@ class RowGroup:
 
     @property
     def weight(self) -> float:
-        """The weight of its live rows."""
+        """Return the weight of the live rows."""
         return max(self.rows / FULL_ROWS, self.size_bytes / _FULL_BYTES) * self.live / self.rows
 
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The thresholds above which a table is compacted.
+    """A `Policy` sets the thresholds above which a table is compacted.
 
-    dead_share, dead_weight: of its deleted rows; moving rows takes twice the share that freeing row groups does.
-    small_share, small_groups: of its row groups that are less than a quarter full. sorts_all: whether a sorted table
-    becomes one run, whatever that costs.
+    `dead_share` and `dead_weight` apply to deleted rows; moving rows takes twice the share that freeing row groups
+    does. `small_share` and `small_groups` apply to row groups that are less than a quarter full. With `sorts_all`, a
+    sorted table is merged into one run at any cost.
     """
 
     dead_share: float
@@ -52,7 +55,7 @@ class Policy:
     sorts_all: bool = False
 
     def is_due(self, groups: Sequence[RowGroup], dead_share: float) -> bool:
-        """Return whether a table is worth a closer look. groups: as if all their rows were live."""
+        """Return whether a table is worth measuring in detail. `groups` count all their rows as live."""
         weight = dead_share * sum(group.weight for group in groups)
         return (dead_share > self.dead_share and weight > self.dead_weight) or self._is_fragmented(groups)
 

@@ -26,7 +26,7 @@ _UNBOUNDED_ROWS = 8 * FULL_ROWS
 _MERGE_RATIO = 4
 """A sorted run is rewritten when smaller ones that overlap it have a quarter of its rows."""
 _FAN_IN = 32
-"""A merge reads at most so many runs. Each adds a range of rowids to its scans, whose time grows with the square."""
+"""A merge reads at most this many runs. Each adds a rowid range to its scans, whose time grows quadratically."""
 _PASSES = 4
 """Unsorted rows take two passes, or three beyond about 10 million on a shard."""
 
@@ -35,12 +35,12 @@ _Terms = Sequence[tuple[str, str]]
 
 @dataclass(slots=True)
 class ShardHistory:
-    """What earlier rounds have found, by the tables' full names.
+    """A `ShardHistory` records what earlier rounds found, by qualified table name.
 
-    tidy: the stored and dead rows of a table when it last needed nothing, and the shard's count of checkpoints then.
-    refused: the error with which DuckDB has refused to move its rows. ordered: the sort key of a table and its highest
-    rowid, when it last needed no merge. patience: multiplies the time for which the next round may make statements
-    wait.
+    - `tidy` has a table's stored rows and dead rows, and the shard's checkpoint count, when it last needed no work.
+    - `refused` has the error with which DuckDB refused to move a table's rows.
+    - `ordered` has a table's sort key and highest rowid when it last needed no merge.
+    - `patience` multiplies the time for which the next round may make statements wait.
     """
 
     tidy: dict[str, tuple[int, int, int]] = field(default_factory=dict)
@@ -50,11 +50,11 @@ class ShardHistory:
 
 
 class Round:
-    """It is used by one thread. Its methods raise ShardBusyError or errors.Error."""
+    """A `Round` compacts one shard, on one thread. Its methods raise ShardBusyError or errors.Error."""
 
     def __init__(self, store: ShardStore, steps: ShardSteps, policy: Policy, history: ShardHistory) -> None:
         self.progress = 0.0
-        """About how much of the current table is sorted, from 0 to 1."""
+        """This estimates the sorted fraction of the current table, from 0 to 1."""
         self._store = store
         self._steps = steps
         self._policy = policy
@@ -169,7 +169,10 @@ class Round:
             return False
 
     def _is_unsorted(self, table: ShardTable) -> bool:
-        """Finding out takes a scan of the sort key, so half a row group must have been added since the last."""
+        """Return whether a table needs a merge.
+
+        This scans its sort key, so it waits for half a row group of new rows.
+        """
         if not (terms := self._sort_terms(table)) or self._policy.sorts_all:
             return bool(terms)
         last_rowid, (known, before) = (
@@ -198,7 +201,10 @@ class Round:
         return False
 
     def _is_still_tidy(self, table: ShardTable, dead: int) -> bool:
-        """Only deletes make row groups sparse, and only checkpoints after appends make many small ones."""
+        """Return whether a table that needed no work last time still needs none.
+
+        Only deletes make row groups sparse, and only checkpoints after appends make many small ones.
+        """
         if (before := self._history.tidy.get(table.name)) is None:
             return False
         has_more_dead = dead != before[1] and dead > self._policy.dead_share * table.stored_rows

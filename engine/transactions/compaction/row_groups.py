@@ -18,12 +18,15 @@ from .policy import RowGroup
 
 _BLOCK_BYTES = 1 << 18
 _RUN = 16
-"""How many row groups one probe tries to locate."""
+"""One probe tries to locate this many row groups."""
 
 
 @dataclass(frozen=True, slots=True)
 class ShardTable:
-    """A table of DuckDB. key: its folded schema and name. stored_rows: includes deleted rows that are not freed."""
+    """A `ShardTable` describes a DuckDB table.
+
+    `key` is its lowercase schema and name. `stored_rows` includes deleted rows that have not been freed.
+    """
 
     key: tuple[str, str]
     name: str
@@ -33,7 +36,7 @@ class ShardTable:
 
     @property
     def source(self) -> str:
-        """The table for a FROM clause, with columns c0, c1, …, none of which can hide the rowid."""
+        """Return the table for a FROM clause, with its columns renamed c0, c1, … so that none hides the rowid."""
         return f"{self.name} AS t({', '.join(f'c{at}' for at in range(self.columns))})"
 
 
@@ -88,7 +91,7 @@ def located(connection: duck.Connection, table: ShardTable, groups: Sequence[Row
 def live_rows(
     connection: duck.Connection, table: ShardTable, ranges: Sequence[range], scanned: Sequence[range] = ()
 ) -> list[int]:
-    """Return how many rows each range of rowids has. scanned: their union, unless that is the whole table."""
+    """Return the number of live rows in each rowid range. `scanned` is their union, or empty for the whole table."""
     lasts = [rowids[-1] for rowids in ranges]
     counts = f"system.main.histogram(rowid, CAST('{sorted(lasts)}' AS BIGINT[]))"
     live = (

@@ -30,18 +30,18 @@ log = logger("duckraft.compaction")
 PERIOD_S = 5.0
 """The time from a write to the first pass over the shards, and at least between two passes."""
 LONGEST_WAIT_S = 5.0
-"""A round yields to a snapshot that stays open for so long."""
+"""A round yields to a snapshot that stays open for this long."""
 _SHORTEST_WAIT_S = 0.25
 _STEP_REST, _SURVEY_REST = 3, 9
-"""After a step, and after measuring the tables in a pass, the thread rests so many times as long as that took."""
+"""After a step, and after measuring the tables in a pass, the thread sleeps for these multiples of the time taken."""
 _LONGEST_REST_S = 60.0
-"""Also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
+"""This is also the pause after an error or a restart of DuckDB, which a checkpoint may have caused."""
 _POLL_S, _POLL_SHARE = 0.002, 0.2
 
 
 @dataclass(frozen=True, slots=True)
 class Request:
-    """What VACUUM or OPTIMIZE TABLE asks for. tables: their keys. report: is told how much is done, from 0 to 1."""
+    """A `Request` names the tables of a VACUUM or OPTIMIZE TABLE. `report` receives the progress, from 0 to 1."""
 
     tables: Collection[tuple[str, str]]
     sorts_all: bool = False
@@ -54,9 +54,10 @@ class Request:
 
 @dataclass(slots=True)
 class _Turn:
-    """Two merges of one shard would take each other's rows and leave two runs, so a request ends an automatic round.
+    """A `_Turn` lets a request end a shard's automatic round.
 
-    lock: is held by the request that compacts the shard. changes: counts their starts and ends, so it is odd meanwhile.
+    Two concurrent merges would take each other's rows and leave two runs. The request that compacts the shard holds
+    `lock`. `changes` counts the starts and ends of requests, so it is odd while one runs.
     """
 
     lock: CancellableLock
@@ -73,13 +74,13 @@ class _Turn:
 
 
 class Compactor:
-    """The compaction of one database. It is safe for threads."""
+    """A `Compactor` runs the compaction of one database. It is thread-safe."""
 
     def __init__(self, transactions: Transactions, catalog: Callable[[], Catalog]) -> None:
         self.moved_rows = 0
         self.rounds = {"done": 0, "yielded": 0, "failed": 0}
         self.busy_s = 0.0
-        """How long all steps have taken."""
+        """This is the total duration of all steps."""
         self._catalog = catalog
         self._transactions = transactions
         self._lock = threading.Lock()
@@ -93,16 +94,16 @@ class Compactor:
         close_at_exit(self)
 
     def wake(self, number: int) -> None:
-        """Have the next pass look at a shard. This never raises."""
+        """Schedule a shard for the next pass. This never raises."""
         if number in self._changed and self._thread is not None:
             return
-        with self._lock, suppress(OperationalError):  # Without room for a thread, the next call tries again.
+        with self._lock, suppress(OperationalError):  # If no thread can start, the next call retries.
             self._changed.add(number)
             if self._thread is None and not self._closing.is_set():
                 self._thread = start_thread(self._run, name="duckraft-compactor", daemon=True)
 
     def wake_for_sorted(self) -> None:
-        """Have the next pass look at the shards with sorted tables, which may be unsorted without a new write."""
+        """Schedule the shards with sorted tables, which may be unsorted without a new write."""
         for table in self._catalog().tables.values():
             for number in table.homes if table.sort_key else ():
                 self.wake(number)
@@ -150,7 +151,7 @@ class Compactor:
 
     def _visit(self, number: int) -> bool:
         """Run an automatic round on a shard, and return whether it has finished."""
-        from .rounds import ShardHistory  # Late: most short-lived databases never get here.
+        from .rounds import ShardHistory  # Imported lazily: most short-lived databases never get here.
 
         supervisor = self._transactions.supervisor
         store = self._transactions.stores.get(number)
@@ -241,5 +242,5 @@ class Compactor:
 
 
 def _refusal(table: str, error: Error) -> str:
-    """Describe it without DuckDB's message, which may quote values."""
+    """Describe why a table was skipped, without DuckDB's message, which may quote values."""
     return f"A constraint keeps the rows of {table} from being rewritten ({error.sqlstate})."

@@ -37,7 +37,7 @@ class ShardBusyError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Lowest:
-    """Restricts a step to so many of its rows, the first by an ORDER BY clause, and appends them in that order."""
+    """A `Lowest` restricts a step to its first `rows` rows by an ORDER BY clause, appended in that order."""
 
     rows: int
     order: str
@@ -135,7 +135,10 @@ class ShardSteps:
             return len(row_groups(connection, self._identity)) == 1
 
     def _is_mark_passed(self) -> bool:
-        """DuckDB does not list its snapshots, but a new unique index takes a retained version for a duplicate."""
+        """Return whether all snapshots older than the last `_mark` have ended.
+
+        DuckDB does not list its snapshots, but a new unique index treats a retained row version as a duplicate.
+        """
         with self._store.key_maps.connect() as connection, self._store.memory.reserve():
             duck.begin(connection)
             try:

@@ -1,8 +1,9 @@
 """This protocol takes a snapshot of several groups that shows each transaction in all of them or in none.
 
 Each group takes its own snapshot, and then each confirms that no commit has begun since. All snapshots were therefore
-current at one moment. A prepared transaction may be decided already, and committed in some groups: it is finished
-first, whoever coordinates it. The snapshot shows all that was acknowledged before, and nothing without its causes.
+current at the same instant. A prepared transaction may be decided already, and committed in some groups. The reader
+then finishes it first, regardless of its coordinator. The snapshot includes every commit acknowledged before it, and is
+causally consistent.
 
 The first attempt asks all groups in parallel and delays no commit. If a group is too busy for that, further attempts
 pause commits from a group's snapshot to its confirmation, for a limited time. A slow group does not prolong the pauses
@@ -22,13 +23,14 @@ _ATTEMPTS = 7
 
 
 def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = False) -> Steps[None]:
-    """Begin a transaction in each of these groups, all of which see the same moment. Raises errors.Error.
+    """Begin a transaction in each of these groups, all on one consistent snapshot. Raises errors.Error.
 
-    slow: the caller adds groups to it as it measures their answers. by_name: always pause them in that order, which
-    has deciding groups first. Nodes of earlier releases need it, since they list a prepared transaction too late.
+    The caller adds groups to `slow` as it measures their latency. `by_name` always pauses the groups in name order,
+    which puts deciding groups first. Nodes of earlier releases need that, since they list a prepared transaction too
+    late.
     """
     for attempt in range(by_name, _ATTEMPTS):
-        # Otherwise by name, because readers that pause groups in different orders wait for each other.
+        # Ties are broken by name, because readers that pause groups in different orders wait for each other.
         ordered = sorted(groups, key=lambda group: (by_name or group not in slow, group))
         try:
             is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
@@ -39,7 +41,7 @@ def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = Fa
         except Error as error:
             with suppress(Error):
                 yield from _let_go(ordered)
-            # A commit that is in the way of a hold may be at a primary that is about to be replaced.
+            # A commit that blocks a pause may be on a primary that is about to be replaced.
             if not isinstance(error, LockTimeoutError):
                 yield from _roll_back(ordered)
                 raise
@@ -51,7 +53,7 @@ def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = Fa
 
 
 def _look(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]]]:
-    """Have all groups take their snapshots, and return what is prepared, as (name, group)."""
+    """Take a snapshot in every group, and return the prepared transactions as (name, group) pairs."""
     holds = [Hold(group, attempt) for group in groups]
     answers: list[Sequence[str]] = [] if attempt else (yield Together(holds))
     for hold in holds if attempt else ():
@@ -65,7 +67,10 @@ def _look(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]
 
 
 def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
-    """Commit what is decided; whether there was some. What is not decided now, behind all looks, was seen nowhere."""
+    """Commit the prepared transactions that are decided, and return whether there were any.
+
+    A transaction that is still undecided after all snapshots were taken is visible in none of them.
+    """
     decided: dict[str, bool] = {}
     for name, group in prepared:
         if name not in decided:
@@ -76,7 +81,7 @@ def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
 
 
 def _let_go(groups: Sequence[str]) -> Steps[bool]:
-    """Return whether no commit has begun in any of them."""
+    """Resume commits in the groups, and return whether none has begun since their snapshots."""
     return all((yield Together([LetGo(group) for group in groups])))
 
 

@@ -16,29 +16,29 @@ PREFIX = "duckraft."
 
 
 def name_for(transaction: str, decider: str, others: Sequence[str], user_name: str | None) -> str:
-    """user_name: that in PREPARE TRANSACTION; None for a COMMIT."""
+    """Build a prepared transaction's name. `user_name` comes from PREPARE TRANSACTION, and is None for COMMIT."""
     separator, fields = (";", others) if user_name is None else (":", [user_name, *others])
     encoded = [quote(one).replace(".", "%2E") for one in fields]
     return f"{PREFIX}{separator.join([transaction, *encoded])}.{decider}"
 
 
 def decider_of(name: str) -> str:
-    """The group whose commit is the decision."""
+    """Return the group whose commit decides the transaction."""
     return name.split(".", 2)[2]
 
 
 def others_of(name: str) -> list[str]:
-    """The other participants of a transaction that a user has prepared."""
+    """Return the non-deciding participants of a transaction that a user has prepared."""
     return _fields(name)[1:]
 
 
 def prepared_in(name: str) -> list[str]:
-    """The participants of any distributed transaction, but for the deciding group."""
+    """Return the non-deciding participants of any distributed transaction."""
     return _fields(name, ";") or others_of(name)
 
 
 def public_name(name: str) -> str:
-    """The name by which users know any prepared transaction."""
+    """Return the name under which users see a prepared transaction."""
     return next(iter(_fields(name)), name)
 
 

@@ -1,12 +1,12 @@
-"""What is asked of groups of nodes, each a database of its own, by who commits or reads over several.
+"""This module defines the requests that a distributed commit or snapshot sends to replication groups.
 
-The rules beside this module are generators: they yield what is to be asked, and get the answer, or have errors.Error
-raised where they stand.
+The protocols in this package are generators. They yield a request, and either receive its response or have an
+errors.Error thrown into them:
 
     answer = yield Hold("east")
 
-Leaves to others: asking (`cluster/distributed/connections/step_requests.py`; in simulations,
-`tests/simulation/groups.py`).
+`cluster/distributed/connections/step_requests.py` sends the requests, as does `tests/simulation/groups.py` in
+simulations.
 """
 
 from __future__ import annotations
@@ -19,12 +19,12 @@ from ...lazy import dataclass
 Answered = TypeVar("Answered")
 
 HOME = ""
-"""What stands for the database that has the catalog. It takes part as a group does, but keeps no decisions."""
+"""This name stands for the metadata group, which participates like any group but stores no decisions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Note:
-    """Have the open transaction write that its commit decides those of this name."""
+    """Insert the decision row for `name`, so that the open transaction's commit decides the prepared parts."""
 
     group: str
     name: str
@@ -32,7 +32,7 @@ class Note:
 
 @dataclass(frozen=True, slots=True)
 class Prepare:
-    """Prepare the open transaction by this name. It is over then, also if that fails."""
+    """Prepare the open transaction under `name`. It is no longer open afterwards, even if that fails."""
 
     group: str
     name: str
@@ -40,28 +40,28 @@ class Prepare:
 
 @dataclass(frozen=True, slots=True)
 class Commit:
-    """Commit the open transaction. It is over then, also if that fails."""
+    """Commit the open transaction. It is no longer open afterwards, even if that fails."""
 
     group: str
 
 
 @dataclass(frozen=True, slots=True)
 class Vote:
-    """End the open transaction, which has only read. Fails unless it has had its locks until now, and nobody else."""
+    """End an open transaction that has only read. This fails unless its locks have been valid until now."""
 
     group: str
 
 
 @dataclass(frozen=True, slots=True)
 class RollBack:
-    """Roll the open transaction back, if one is. Never fails: one that cannot be reached does it by itself."""
+    """Roll back the open transaction, if any. This never fails, since an unreachable group rolls back by itself."""
 
     group: str
 
 
 @dataclass(frozen=True, slots=True)
 class End:
-    """Commit what is prepared by this name, or roll it back. Whether it was prepared."""
+    """Commit or roll back the prepared transaction `name`. The response is whether it was prepared."""
 
     group: str
     name: str
@@ -70,7 +70,7 @@ class End:
 
 @dataclass(frozen=True, slots=True)
 class IsDecided:
-    """Whether a commit has decided that those of this name commit."""
+    """Ask whether the decision to commit `name` has been made."""
 
     group: str
     name: str
@@ -78,7 +78,7 @@ class IsDecided:
 
 @dataclass(frozen=True, slots=True)
 class Refuse:
-    """Whether a commit has decided that those of this name commit. If not, none ever will."""
+    """Ask whether the decision to commit `name` has been made, and if not, prevent it from ever being made."""
 
     group: str
     name: str
@@ -86,10 +86,10 @@ class Refuse:
 
 @dataclass(frozen=True, slots=True)
 class Hold:
-    """Let no commit begin from now on, but of what is prepared, and begin a transaction that sees what is there.
+    """Pause commits, except those of prepared transactions, and begin a transaction on a current snapshot.
 
-    One that is held sees what is there now. Gives the names of what is prepared. Each attempt may pause commits for
-    longer. Attempt 0 pauses none, and may fail with LockTimeoutError instead.
+    A group that is already paused refreshes its snapshot. The response lists the prepared transactions. Each attempt
+    may pause commits for longer. Attempt 0 pauses none, and may fail with LockTimeoutError instead.
     """
 
     group: str
@@ -98,7 +98,7 @@ class Hold:
 
 @dataclass(frozen=True, slots=True)
 class LetGo:
-    """Let commits go on. Whether none has begun since `Hold`."""
+    """Resume commits. The response is whether no commit has begun since `Hold`."""
 
     group: str
 
@@ -108,7 +108,7 @@ Ask = Note | Prepare | Commit | Vote | RollBack | End | IsDecided | Refuse | Hol
 
 @dataclass(frozen=True, slots=True)
 class Together:
-    """Ask different groups in parallel. Gives their answers, or the first error when all have ended."""
+    """Send requests to different groups in parallel. Once all end, return the responses or raise the first error."""
 
     asks: Sequence[Ask]
 

@@ -1,11 +1,13 @@
-"""The commit of a transaction that has changed several groups: two-phase commit in which one of the groups decides.
+"""This module implements two-phase commit across groups, in which one participating group decides.
 
-There the transaction writes a row with the name by which all others are prepared, and commits as usual. So the decision
-is as durable as what it is about, and a coordinator has nothing to remember. What stays prepared, since who coordinated
-it is gone, is settled by what the deciding group says.
-Locks on what was read are in no log, and go with the primary that keeps them. So groups that were only read vote first:
-if all say yes, the transaction had all its locks at once, when its commit began.
-Promises: all groups commit, or none does. Who asks for a transaction that is not decided yet can have it refused.
+In that group, the transaction inserts a row with the name under which all other parts are prepared, and commits
+normally. The decision is thus as durable as the data, and the coordinator stores nothing. If the coordinator fails, the
+remaining prepared parts are resolved by asking the deciding group.
+
+Read locks are not logged, and are lost with the primary that holds them. Groups that were only read therefore vote
+first. If all vote yes, the transaction held all its locks at once when its commit began.
+
+Either all groups commit or none does. A resolver can force an undecided transaction to abort.
 """
 
 from __future__ import annotations
@@ -18,9 +20,9 @@ from .steps import HOME, Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vo
 
 
 def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ()) -> Steps[Sequence[str]]:
-    """Commit what is open in groups. transaction: its id, which no other has. voters: those that it has only read.
+    """Commit a transaction that wrote to the groups `changed` and only read from `voters`. Raises errors.Error.
 
-    Gives the groups that cannot show it yet, since they cannot be reached. Raises errors.Error.
+    `transaction` is its unique ID. Return the unreachable groups, in which the commit is not visible yet.
     """
     try:
         for group in voters:
@@ -37,9 +39,9 @@ def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ())
 
 
 def prepare(transaction: str, groups: Sequence[str], user_name: str) -> Steps[None]:
-    """PREPARE TRANSACTION: as `commit`, but the deciding group is prepared too, last. Raises errors.Error.
+    """Run PREPARE TRANSACTION, which also prepares the deciding group, last. Raises errors.Error.
 
-    Its part keeps the row of the decision locked, so that nobody can refuse the transaction any more.
+    That group's part keeps the decision row locked, so a resolver can no longer abort the transaction.
     """
     name, decider, others = yield from _first_phase(transaction, groups, user_name)
     try:
@@ -51,7 +53,10 @@ def prepare(transaction: str, groups: Sequence[str], user_name: str) -> Steps[No
 
 
 def end_prepared(name: str, *, commits: bool) -> Steps[tuple[bool, Sequence[str]]]:
-    """End what `prepare` has left: whether it is committed, and the groups not reached. Raises errors.Error."""
+    """End a transaction from `prepare`.
+
+    Return whether it committed, and the unreachable groups. Raises errors.Error.
+    """
     if not (yield End(decider_of(name), name, commits)):
         commits = yield Refuse(decider_of(name), name)
     return commits, (yield from _finish(name, others_of(name), commits=commits))
@@ -60,7 +65,7 @@ def end_prepared(name: str, *, commits: bool) -> Steps[tuple[bool, Sequence[str]
 def _first_phase(
     transaction: str, groups: Sequence[str], user_name: str | None = None
 ) -> Steps[tuple[str, str, Sequence[str]]]:
-    """Prepare all groups but the deciding one. Gives the name, that group and the others."""
+    """Prepare all groups but the deciding one. Return the name, the deciding group and the other groups."""
     decider = min(group for group in groups if group != HOME)
     others = [group for group in sorted(groups) if group != decider]
     name = name_for(transaction, decider, others, user_name)
@@ -85,25 +90,25 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
         try:
             is_decided = yield Refuse(decider, name)
         except Error:
-            raise error from None  # Nobody knows. What is prepared is settled later.
+            raise error from None  # The outcome is unknown. The prepared parts are resolved later.
         if not is_decided:
             yield from _undo(name, decider, others)
             raise _not_committed(error) from None
         left = yield from _finish(name, others)
-        if error.outcome_known:  # The deciding group cannot show it.
+        if error.outcome_known:  # The deciding group has committed, but cannot make that visible.
             raise
         return left
     return (yield from _finish(name, others))
 
 
 def settle(group: str, name: str) -> Steps[None]:
-    """End what stayed prepared in a group by this name. Raises errors.Error if the deciding group cannot be asked."""
+    """Resolve a transaction left prepared in a group. Raises errors.Error if the deciding group is unreachable."""
     is_decided = yield Refuse(decider_of(name), name)
     yield End(group, name, is_decided)
 
 
 def _not_committed(error: Error) -> SerializationError:
-    # An error whose outcome was unknown says so, which is no longer true.
+    # The message of an error with an unknown outcome would now be wrong.
     why = (
         error.message
         if error.outcome_known
@@ -115,14 +120,15 @@ def _not_committed(error: Error) -> SerializationError:
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
     for group in (decider, *others):
         yield RollBack(group)
-    yield from _finish(name, others, commits=False)  # What is left is settled later.
+    yield from _finish(name, others, commits=False)  # Any remaining parts are resolved later.
 
 
 def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[Sequence[str]]:
+    """End the prepared parts, and return the groups in which that failed."""
     left: list[str] = []
     for group in sorted(
         others, key=lambda one: one == HOME
-    ):  # Readers wait there for definitions: it is the last.
+    ):  # The metadata group is last, because readers wait there for DDL.
         try:
             yield End(group, name, commits)
         except Error:

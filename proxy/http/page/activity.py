@@ -1,4 +1,4 @@
-"""What runs, and who waits for whom."""
+"""This module renders the running statements and the lock waits."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ if TYPE_CHECKING:
     from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
 
 _MOST = 50
-"""Statements that are listed; who has more of them at a time wants to see the oldest."""
+"""At most this many statements are listed, the oldest first."""
 _DEEPEST = 10
 
 
 def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
-    """The sessions that do something or keep a transaction open, the one that has done so for longest first.
+    """Render the sessions that are active or in a transaction, longest-running first.
 
-    Queued sessions come last, so that they do not hide the statements that they wait for.
-    may_operate: with buttons that stop them.
+    Queued sessions come last, so that they do not hide the statements that they wait for. `may_operate` adds buttons
+    that stop them.
     """
     busy = [
         (node, session)
@@ -62,7 +62,7 @@ def _queue(sessions: Sequence[SessionInfo], now: float) -> Html | None:
 
 
 def _once(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator[tuple[str, SessionInfo]]:
-    """Each client once: one that writes by way of another node has a session at the primary, too, which comes first."""
+    """Yield one session per client. A forwarded client also has a session on the primary, which is preferred."""
     seen: set[tuple[str, str]] = set()
     for node, found in sessions.items():
         for session in found:
@@ -101,12 +101,12 @@ def _session(
 
 
 def named(session: str, node: str) -> str:
-    """A session as it is called where there are several nodes."""
+    """Return a session's display name, which includes its node in a cluster."""
     return f"{session} on {node}" if node else session
 
 
 def _buttons(session: str) -> Html:
-    """For those who may operate; others would be refused."""
+    """Render the buttons with which operators cancel or end a session."""
     return element(
         "span",
         _button("Cancel", f"/sessions/{session}/cancel", f"Cancel the statement of {session}"),
@@ -116,12 +116,12 @@ def _buttons(session: str) -> Html:
 
 
 def _button(text: str, path: str, meaning: str) -> Html:
-    """meaning: what a click does, and to whom: who hears the page hears the buttons without what is around them."""
+    """Render a button. `meaning` names the action and its target, because screen readers omit the context."""
     return element("button", text, data_post=path, title=meaning, aria_label=meaning)
 
 
 def locks(snapshot: Snapshot) -> Html:
-    """Trees: below each transaction those that wait for it."""
+    """Render the lock waits as trees, with each transaction's waiters below it."""
     trees = [
         tree
         for node, found in snapshot.transactions.items()
@@ -133,12 +133,12 @@ def locks(snapshot: Snapshot) -> Html:
 
 
 def _trees(node: str, found: Sequence[TransactionInfo], now: float) -> list[Html]:
-    """Who is in a circle waits, too; it is broken before anybody could read of it here."""
+    """Render the wait trees of one node. Deadlock cycles are omitted, since they are resolved at once."""
     transactions = {one.transaction or one.session: one for one in found}
     waiting: dict[str, list[str]] = defaultdict(list)
     for name, one in transactions.items():
         if one.blocked_by:
-            waiting[one.blocked_by[0]].append(name)  # Once, though it waits for all who came before it.
+            waiting[one.blocked_by[0]].append(name)  # A waiter is listed only under its first blocker.
 
     def branch(name: str, depth: int) -> Html:
         below = waiting.get(name, []) if depth < _DEEPEST else []

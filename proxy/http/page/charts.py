@@ -1,4 +1,4 @@
-"""Charts of the last quarter of an hour, as SVG. The script says the values under the pointer (`static/page.js`)."""
+"""This module renders SVG charts of the last 15 minutes. `static/page.js` shows the values under the pointer."""
 
 from __future__ import annotations
 
@@ -16,15 +16,15 @@ from .wording import moment, short
 
 _WIDTH, _HEIGHT = 360, 90
 _FEWEST = 24
-"""A chart is as wide as if there were so many points, when there are fewer."""
+"""The time axis spans at least this many points."""
 
 Scale = Callable[[float], float]
-"""How high a value stands, from 0 to 1."""
+"""A scale maps a value to its height, from 0 to 1."""
 
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """A line of a chart. colour: its class in `page.css`. None: there is no value."""
+    """A `Line` is a data series, with None for missing values. `colour` is its class in `page.css`."""
 
     name: str
     colour: str
@@ -32,7 +32,7 @@ class Line:
 
 
 def charts(snapshot: Snapshot) -> Html:
-    """Statements, how long they take, how many run."""
+    """Render the throughput, latency and concurrency charts."""
     points = snapshot.points
     if not points:
         return element("p", f"The first data points will appear within {2 * STEP_S:g} s.", class_="none")
@@ -106,7 +106,7 @@ def _shown(value: float | None) -> str:
 
 
 def path(values: Sequence[float | None], slots: int, scale: Scale) -> str:
-    """A line through the values, the last one at the right end; a gap where there is none."""
+    """Return an SVG path through the values that ends at the right edge, with gaps for None."""
     steps: list[str] = []
     pen = "M"
     for index, value in enumerate(values, start=slots - len(values)):
@@ -122,7 +122,7 @@ def path(values: Sequence[float | None], slots: int, scale: Scale) -> str:
 
 
 def linear(values: Sequence[float]) -> tuple[float, float, Scale]:
-    """From 0 to the next of 1, 2, 5, 10, 20, …"""
+    """Return the bounds and scale of a linear axis from 0 to the next of 1, 2, 5, 10, 20, …"""
     greatest = max(values, default=0)
     if greatest <= 0:
         return 0.0, 1.0, lambda value: value
@@ -132,7 +132,7 @@ def linear(values: Sequence[float]) -> tuple[float, float, Scale]:
 
 
 def logarithmic(values: Sequence[float]) -> tuple[float, float, Scale]:
-    """Between powers of ten: one slow statement does not press all others to the ground."""
+    """Return the bounds and scale of an axis between powers of ten, on which an outlier does not flatten the rest."""
     found = [value for value in values if value > 0] or [1.0]
     least = math.floor(math.log10(min(found)))
     most = max(least + 1, math.ceil(math.log10(max(found))))

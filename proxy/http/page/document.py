@@ -1,4 +1,4 @@
-"""The frame of the page: what does not change while somebody looks at it."""
+"""This module renders the dashboard's static layout."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _TITLE = "duckraft"
 
 
 def document(parts: Mapping[str, Html]) -> str:
-    """The whole page. parts: what changes in it, by the ids of their elements."""
+    """Render the whole dashboard. `parts` has its dynamic content by element ID."""
 
     def part(name: str, tag: str = "div", **attributes: str) -> Html:
         return element(tag, parts[name], id=name, **attributes)
@@ -59,5 +59,5 @@ def _section(title: str, *children: Html) -> Html:
 
 
 def _beside(*sections: Html) -> Html:
-    """Next to each other where there is room."""
+    """Place sections side by side if the screen is wide enough."""
     return element("div", *sections, class_="beside")

@@ -1,4 +1,4 @@
-"""What has happened, the alerts, the subscriptions, the tables and how they are spread, the configuration."""
+"""This module renders the events, alerts, subscriptions, tables and configuration."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 _EVENTS, _TABLES = 30, 30
 _WIDEST = 320
-"""Pixels, for the bars of all shards of a table."""
+"""The bars for all shards of a table take at most this many pixels."""
 
 
 def events(snapshot: Snapshot) -> Html:
-    """What has happened to the cluster and what alerts were told, the latest first."""
+    """Render the cluster events and alert history, newest first."""
     found: list[tuple[datetime, str, str]] = [
         (event["happened_at"], event["event"], event["message"]) for event in snapshot.events
     ]
@@ -39,7 +39,7 @@ def events(snapshot: Snapshot) -> Html:
 
 
 def alerts(snapshot: Snapshot) -> Html:
-    """The rules: those whose alerts are not ok, the rest behind a click."""
+    """Render the alert rules, with the inactive ones collapsed."""
     order = ("firing", "failing", "pending")
     quiet = [rule for rule in snapshot.alerts if rule["state"] not in order]
     loud = [rule for state in order for rule in snapshot.alerts if rule["state"] == state]
@@ -65,7 +65,7 @@ def _alert(rule: Record) -> tuple[Child, ...]:
 
 
 def subscriptions(snapshot: Snapshot) -> Html:
-    """The mirrors of PostgreSQL, with their heading; nothing if there are none."""
+    """Render the PostgreSQL mirrors with their heading, or nothing if there are none."""
     if not snapshot.subscriptions:
         return join(())
     headings = ("Name", "Publisher", "State", "Lag", "Retained WAL")
@@ -88,7 +88,7 @@ def _subscription(status: SubscriptionStatus) -> tuple[Child, ...]:
 
 
 def tables(snapshot: Snapshot) -> Html:
-    """The largest tables, with a bar for the rows of each shard."""
+    """Render the largest tables, with a bar for each shard's row count."""
     found: dict[tuple[str, str], list[ShardInfo]] = defaultdict(list)
     for shard in snapshot.tables:
         found[shard.table_schema, shard.table_name].append(shard)
@@ -109,12 +109,12 @@ def tables(snapshot: Snapshot) -> Html:
 
 
 def _rows(shards: Sequence[ShardInfo]) -> int:
-    """All that are known: a group of nodes may not tell its own."""
+    """Sum the known row counts. A replication group may not have reported its own."""
     return sum(shard.rows or 0 for shard in shards)
 
 
 def _bars(shards: Sequence[ShardInfo]) -> Html | str:
-    """All shards, however many there are: one that stands out is what somebody looks for here."""
+    """Render a bar for every shard, however many there are, so that an outlier is visible."""
     if shards[0].holds == "all rows":
         return "a copy on every node" if len(shards) == 1 else f"a copy in each of {len(shards)} groups"
     counts = [shard.rows or 0 for shard in shards]
@@ -141,7 +141,7 @@ def _bars(shards: Sequence[ShardInfo]) -> Html | str:
 
 
 def configuration(snapshot: Snapshot) -> Html:
-    """Where it listens, what it is, the settings of the cluster."""
+    """Render the versions, listeners and cluster settings."""
     version = snapshot.version or {}
     listeners = [
         (f"{one['protocol']} {one['address']}", f"{one['connections']:,}", f"{one['accepted']:,}", one["tls"])

@@ -1,4 +1,4 @@
-"""The map of the cluster: its nodes, which of them is the primary, how far the others are behind."""
+"""This module renders the cluster's nodes, with their roles and replication lag."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from .table import table
 
 
 def nodes(snapshot: Snapshot) -> Html:
-    """A card for each node, and the groups that some of them form."""
+    """Render a card for each node, and a table of the replication groups."""
     replicas = {replica["node"]: replica for replica in snapshot.replicas}
     cards = element(
         "ul",
@@ -28,7 +28,7 @@ def nodes(snapshot: Snapshot) -> Html:
 
 
 def _members(group: Record, replicas: Sequence[Record]) -> str:
-    """The nodes of a group, each with what is wrong with it."""
+    """List the nodes of a group, each with its problems."""
     troubles = {one["node"]: _trouble(one) for one in replicas if one["group_name"] == group["group_name"]}
     troubles |= {node: "unreachable" for node in group["nodes"] if node not in group["present_nodes"]}
     return ", ".join(f"{node} ({troubles[node]})" if troubles.get(node) else node for node in group["nodes"])
@@ -62,7 +62,7 @@ def _node(node: Record, replica: Record | None, shards: int, here: str) -> Html:
 
 
 def _shards(count: int, role: str) -> Html:
-    """A square for each shard: every node has them all."""
+    """Render a square for each shard. Every node has all shards."""
     what = f"{'the primary' if role == 'primary' else 'a replica'} of {count} shard{'s' if count > 1 else ''}"
     return element(
         "p", *[element("i")] * min(count, 64), class_="shards", role="img", aria_label=what, title=what

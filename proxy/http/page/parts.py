@@ -1,4 +1,4 @@
-"""What changes on the page, made of a snapshot."""
+"""This module renders the dashboard's dynamic parts from a snapshot."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from .statements import costly, slow
 from .wording import count, duration, for_since
 
 BUTTONS = "running"
-"""The part that has buttons for those who may operate."""
+"""This is the ID of the part that has buttons for operators."""
 
 _LEVELS = {Level.WARNING: "warning", Level.CRITICAL: "critical"}
 
 
 def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
-    """The parts by the ids of their elements."""
+    """Render all parts for ordinary viewers, keyed by element ID."""
     return {
         "state": _state(snapshot),
         "findings": _findings(snapshot),
@@ -40,7 +40,7 @@ def parts_of(snapshot: Snapshot) -> Mapping[str, Html]:
 
 
 def parts_of_operators(snapshot: Snapshot, parts: Mapping[str, Html]) -> Mapping[str, Html]:
-    """The same for those who may operate. parts: of all others."""
+    """Return the ordinary viewers' `parts` with the operator buttons added."""
     return {**parts, BUTTONS: running(snapshot)}
 
 

@@ -1,4 +1,4 @@
-"""How a statement is run: its plan as a tree."""
+"""This module renders a statement's plan as a tree."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ _TIMEOUT = "5s"
 
 
 def plan_of(database: Database, session: str) -> Html:
-    """The plan of the statement that a session runs, or ran last; or why there is none."""
+    """Render the plan of a session's current or last statement, or the reason why there is none."""
     import json
 
     member = database.gateway.sessions.find(session)
     if member is None or not member.statement:
         return element("p", "The statement has finished.", class_="none")
     try:
-        # With the rights of whom it belongs to: what that one may not read is not read for the plan either.
+        # Use the privileges of the session's user, so that planning reads nothing that this user may not read.
         with database.session(member.client) as asking:
             asking.execute(f"SET statement_timeout = {quote_string(_TIMEOUT)}").close()
             asking.execute(f"SET dialect = {quote_string(member.dialect)}").close()
@@ -35,7 +35,7 @@ def plan_of(database: Database, session: str) -> Html:
 
 
 def _branches(values: Mapping[str, Any]) -> list[Html]:
-    """The values of EXPLAIN, one branch each; see docs/explain.md."""
+    """Render each field of EXPLAIN's output as a branch (see docs/explain.md)."""
     return [
         element("li", element("small", f"{name.replace('_', ' ')} "), *_told(name, value))
         for name, value in values.items()

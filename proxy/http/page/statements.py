@@ -1,4 +1,4 @@
-"""What was slow, and what takes most time."""
+"""This module renders the slow statements and the statements with the most total time."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ if TYPE_CHECKING:
     from duckraft.engine.monitoring.slow_queries import SlowQuery
 
 _LONGEST = 300
-"""Characters of a statement in a table."""
+"""Statements in a table are truncated to this many characters."""
 
 
 def slow(snapshot: Snapshot) -> Html:
-    """The last slow statements, the latest first, each with its plan."""
+    """Render the recent slow statements with their plans, newest first."""
     if not snapshot.slow_queries:
         return element("p", "No statement has exceeded slow_query_threshold.", class_="none")
     return element("ul", *map(_slow, snapshot.slow_queries), class_="entries")
@@ -42,7 +42,7 @@ def _slow(one: SlowQuery) -> Html:
 
 
 def costly(snapshot: Snapshot) -> Html:
-    """Statements by the time that all their calls took in the last hour."""
+    """Render the top statements by total time in the last hour."""
     if not snapshot.costly:
         return element("p", "No statements in the last hour.", class_="none")
     rows = [

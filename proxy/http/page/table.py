@@ -1,4 +1,4 @@
-"""Tables, which scroll by themselves where they are too wide."""
+"""This module renders HTML tables that scroll horizontally when they are too wide."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from ..html import Child, Html, element
 
 
 def table(titles: Sequence[str], rows: Sequence[Sequence[Child]], kind: str) -> Html:
-    """titles: of the columns; none for a table that needs none. kind: its class in `page.css`."""
+    """Render a table. Empty `titles` omit the header, and `kind` is the table's class in `page.css`."""
     head = element("thead", element("tr", *(element("th", title, scope="col") for title in titles)))
-    # A narrow screen has no room for columns: each cell is told apart by its title there.
+    # A narrow screen cannot show columns, so each cell carries its own title.
     shown: Sequence[str | None] = titles or [None] * len(rows[0])
     body = [
         element(

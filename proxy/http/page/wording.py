@@ -1,4 +1,4 @@
-"""Times and amounts as people read them."""
+"""This module formats times and numbers for display."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _UNITS = (("d", 86400), ("h", 3600), ("min", 60), ("s", 1))
 
 
 def duration(seconds: float) -> str:
-    """The two largest units: `3 min 20 s`."""
+    """Format a duration in its two largest units, such as `3 min 20 s`."""
     if seconds < 1:
         return f"{max(0.0, seconds) * 1000:.0f} ms"
     left = int(seconds)
@@ -23,22 +23,22 @@ def duration(seconds: float) -> str:
 
 
 def since(when: datetime, now: float) -> float:
-    """How many seconds ago something was; clocks of other nodes may be ahead."""
+    """Return the seconds since `when`, but at least 0, because another node's clock may be ahead."""
     return max(0.0, now - when.timestamp())
 
 
 def moment(when: datetime) -> Html:
-    """A moment of today; the browser shows it in its own time zone, and the day if it is another one."""
+    """Render a time. The browser converts it to its own time zone, and adds the date unless that is today."""
     return element("time", when.strftime("%H:%M:%S"), datetime=when.isoformat())
 
 
 def for_since(when: datetime, now: float) -> tuple[str, Html]:
-    """For how long something has been so: `for 3 min, since 12:40:11`."""
+    """Render how long a condition has lasted, such as `for 3 min, since 12:40:11`."""
     return f"for {duration(since(when, now))}, since ", moment(when)
 
 
 def short(value: float) -> str:
-    """A figure with its first digits: `12,346`, `12.3`, `0.012`."""
+    """Format a number compactly, such as `12,346`, `12.3` or `0.012`."""
     if value == 0:
         return "0"
     if value >= 100:
@@ -47,5 +47,5 @@ def short(value: float) -> str:
 
 
 def count(number: int, what: str) -> str:
-    """`1 row`, `2 rows`."""
+    """Format a count with its noun, such as `1 row` or `2 rows`."""
     return f"{number:,} {what}" if number == 1 else f"{number:,} {what}s"

@@ -1,7 +1,7 @@
-"""What the home cluster's primary asks of the archive of a group, and what the group's primary does about it.
+"""This module implements the archive requests that the metadata group's primary sends to a group's primary.
 
-Promises: asking again does no harm: a timeline begins only if the place or the key is another.
-Leaves to others: when it is asked (`../archiving.py`), the archive itself (`duckraft.engine.backup`).
+Requests are idempotent: a new timeline starts only if the location or key has changed. `proxy/node/archiving.py`
+decides when to send them, and `duckraft.engine.backup` implements the archive.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ if TYPE_CHECKING:
 
 _SERVICE = "archive"
 _ANSWER_S, _ALIVE_S = 2.0, 0.25
-"""Who is at work says so several times a second."""
+"""While a group works on a request, it sends a keepalive several times a second."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wish:
-    """settings: of the home database. until_us: how far the archive is to go; flush_s: for how long that is waited for.
+    """This request asks a group to archive according to the metadata group's `settings`.
 
-    backs_up: whether a base backup is to be taken; is_whole: of new pieces only. reached_us: how far the archives of
-    all parts of the cluster go.
+    The group waits up to `flush_s` for its archive to reach `until_us`. `backs_up` requests a base backup, which reuses
+    no earlier pieces if `is_whole` is set. `reached_us` is the time that all archives of the cluster have reached.
     """
 
     settings: ArchiveSettings
@@ -55,22 +55,22 @@ class Wish:
 
 
 def archiver_of(gateway: Gateway) -> Archiver:
-    """That of a database which has an archive, or is about to."""
-    from duckraft.engine.backup.archiver import Archiver  # Late: few clusters have one.
+    """Return the archiver of a database that has an archive or is about to get one."""
+    from duckraft.engine.backup.archiver import Archiver  # Imported lazily: few clusters have an archive.
 
     return gateway.shared(Archiver)
 
 
 def tell_group(guest: Guest, wish: Wish) -> Status:
-    """How a group's archive is, once its primary has done as is wished. Raises errors.Error."""
+    """Send a request to a group's primary, and return the resulting archive status. Raises errors.Error."""
     from duckraft.engine.backup.archiver import Status
 
     return Status(**_ask(guest, wish))
 
 
 def turn_off(guest: Guest) -> None:
-    """Have a group archive no longer, if it does. Raises errors.Error."""
-    with suppress(ProgrammingError):  # It is of an earlier version, which never does.
+    """Turn off a group's archiving, if it is on. Raises errors.Error."""
+    with suppress(ProgrammingError):  # The group runs an earlier version, which never archives.
         _ask(guest, Wish(ArchiveSettings()))
 
 
@@ -78,7 +78,7 @@ def _ask(guest: Guest, wish: Wish) -> Any:
     ends_at = time.monotonic() + (math.inf if wish.backs_up else wish.flush_s + _ANSWER_S)
     fields = {**asdict(wish), "id": guest.group.id}
     if not wish.settings.capture:
-        del fields["settings"]["capture"]  # Earlier releases do not know it.
+        del fields["settings"]["capture"]  # Earlier releases do not know this field.
     request = json.dumps(fields).encode()
     with closing(guest.ask(_SERVICE, request, _ANSWER_S)) as pieces:
         while not (answer := next(pieces)):
@@ -91,9 +91,9 @@ def _ask(guest: Guest, wish: Wish) -> Any:
 
 
 class GroupArchiving:
-    """What a node of a group does about wishes. Others may tell it some from the moment that it is made.
+    """This service answers archive requests on a group's node, which may arrive as soon as it is created.
 
-    It is a `Companion` of the group's database, for the rest of the cluster.
+    It is also the `Companion` that represents the rest of the cluster to the group's database.
     """
 
     def __init__(self, links: Links) -> None:
@@ -103,22 +103,22 @@ class GroupArchiving:
         links.serve(_SERVICE, self._answer)
 
     def know(self, gateway: Gateway) -> None:
-        """The node takes part."""
+        """Attach the group's database once the node has opened it."""
         gateway.shared(Companions).append(self)
         self._gateway = gateway
 
     def back_up(self, *, is_whole: bool) -> None:
-        """The home cluster sees to the others."""
+        """Do nothing, since the metadata group backs up the other groups."""
 
     def flush(self) -> None:
-        """Likewise."""
+        """Do nothing, since the metadata group flushes the other groups."""
 
     def statuses(self, own: Status) -> Mapping[str, Status]:  # noqa: ARG002
-        """And tells of them."""
+        """Return no statuses, since the metadata group reports on the other groups."""
         return {}
 
     def reached_us(self) -> float:
-        """As `Companion.reached_us`."""
+        """Return the time that all archives of the cluster have reached, according to the last request."""
         return self._reached_us
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
@@ -141,7 +141,7 @@ class GroupArchiving:
 
         home = wish.settings
         location = Objects.open(group_location(home.location, home.timeline, id_)).location
-        # Else a directory would be made on a machine that does not have the cluster's, where no restore finds it.
+        # Without this check, a machine that lacks the cluster's archive would create a directory that no restore finds.
         if location != gateway.catalog.archive.location and not Objects.open(home.location).names(
             home.timeline
         ):
@@ -157,13 +157,13 @@ class GroupArchiving:
         if home.capture != gateway.catalog.archive.capture:
             with suppress(
                 LockTimeoutError
-            ):  # It is asked again. Subscriptions wait until its log shows the setting.
+            ):  # The next request retries. Subscriptions wait until the group's log has the setting.
                 archiver.capture(lambda _: home.capture)
         self._configure(gateway, wanted)
         if wish.backs_up:
             archiver.back_up(is_whole=wish.is_whole)
         if archiver.status().until_us < wish.until_us:
-            with suppress(Error):  # The status tells.
+            with suppress(Error):  # The returned status reports the failure.
                 archiver.flush(wish.flush_s)
         return asdict(archiver.status())
 

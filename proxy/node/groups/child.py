@@ -1,11 +1,10 @@
-"""The process of a group's node, and the pipe by which the node that has started it tells it what it is.
+"""This module starts a group's child process, and passes it its options through a pipe.
 
-    Child(program, "g1/n4", options, 2)  # here
-    name, options = take_options()       # in the process, whose standard input is the pipe
+    Child(program, "g1/n4", options, 2)  # in the parent
+    name, options = take_options()       # in the child, whose standard input is the pipe
 
-Promises: the process ends at once when the other end of the pipe is closed, however that comes: it never outlives who
-has started it. What stands in a pipe of ours is read by the same program that has written it.
-Leaves to others: which options those are (`group_node.py`), running a node with them (`duckraft.shell`).
+The child exits at once when the parent's end of the pipe closes for any reason, so it never outlives its parent. The
+same program writes and reads the pipe. `group_node.py` chooses the options, and `duckraft.shell` runs the node.
 """
 
 from __future__ import annotations
@@ -26,13 +25,13 @@ from ..options import NodeOptions
 from .fork_server import Forked, ForkServer
 
 _LEAVE_S = 10.0
-"""For what a node does when it stops, beside waiting for what runs."""
+"""A stopping process gets this long in addition to the time for draining its statements."""
 
 
 class Child:
-    """The process, from its start. name: for its logs. processes: as in `tell`.
+    """A `Child` starts and controls a group's process, which `name` identifies in logs.
 
-    program: the command that runs it, unless `forks` can.
+    The process is forked by `forks` if possible, and runs `program` otherwise. See `tell` for `processes`.
     """
 
     def __init__(
@@ -43,8 +42,8 @@ class Child:
         processes: int,
         forks: ForkServer | None = None,
     ) -> None:
-        # A process group of its own: Ctrl-C is meant for the node that has started it, which ends it in order. In a
-        # session of its own, Linux would give it as much of a busy machine as all the rest of the node's session.
+        # Use a separate process group, so that Ctrl-C reaches only the parent, which stops the child gracefully. In a
+        # separate session, Linux would give the child as much of a busy machine as the node's whole session.
         theirs, self._pipe = Pipe(duplex=False)
         with theirs:
             self._process: Forked | subprocess.Popen[bytes] = (
@@ -54,32 +53,32 @@ class Child:
         self._send((name, options, processes))
 
     def exit_code(self) -> int | None:
-        """What it has ended with; None while it runs."""
+        """Return the exit code, or None while the process runs."""
         return self._process.poll()
 
     def tell(self, others: Sequence[str], processes: int) -> None:
-        """Where the other nodes of the group listen by now, and how many processes share this node's memory."""
+        """Send any change in the peers' addresses, or in the number of processes that share this node's memory."""
         if (others, processes) != self._told:
             self._told = (others, processes)
             self._send(self._told)
 
     def ask_to_stop(self) -> None:
-        """Have it end in order."""
+        """Ask the process to stop gracefully."""
         self._process.send_signal(signal.SIGTERM)
 
     def wait(self, drain_s: float) -> None:
-        """Return when it has ended, which it must. drain_s: for the statements that run."""
+        """Wait for the process to exit, and kill it if it takes too long. Its statements get `drain_s`."""
         if not until(lambda: self.exit_code() is not None, drain_s + _LEAVE_S):
             self._process.send_signal(signal.SIGKILL)
             self._process.wait()
 
     def _send(self, told: object) -> None:
-        with suppress(BrokenPipeError):  # It has ended, as `exit_code` tells.
+        with suppress(BrokenPipeError):  # The process has exited, which `exit_code` reports.
             self._pipe.send(told)
 
 
 def take_options() -> tuple[str, NodeOptions]:
-    """What this process is called in logs, and started with. Ends it when the node that has started it is gone."""
+    """Read this process's log name and options from the parent, and arrange to exit when the parent is gone."""
     pipe = Connection(0, writable=False)
     name, options, processes = pipe.recv()
     others = list(options.member.join)
@@ -90,7 +89,7 @@ def take_options() -> tuple[str, NodeOptions]:
             try:
                 others[:], processes = pipe.recv()
             except EOFError:
-                os._exit(1)  # As if killed, like the node that has started it: what is committed stays.
+                os._exit(1)  # Exit as if killed, like the parent. Committed data is safe.
 
     start_thread(follow, name="duckraft-parent", daemon=True)
     return name, replace(options, member=replace(options.member, join=others), processes=lambda: processes)

@@ -1,6 +1,6 @@
-"""What the primary of a group tells the metadata group of its condition, so that an idle group needs no queries.
+"""This module reports a group's condition to the metadata group, so that an idle group needs no queries.
 
-Leaves to others: acting on it (`settling.py`, `duckraft.engine.admin.measurements.inactive_alerts`).
+`settling.py` and `duckraft.engine.admin.measurements.inactive_alerts` act on it.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ _ANSWER_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Condition:
-    """The defaults are what must be assumed of a group that cannot tell.
+    """A `Condition` summarizes a group. The defaults are the safe assumptions for a group that cannot report.
 
-    is_untroubled: whether no built-in alert can be about it. orphans: as `PreparedTransactions.orphans`.
+    `is_untroubled` means that no built-in alert can apply to it. See `PreparedTransactions.orphans` for `orphans`.
     """
 
     is_untroubled: bool = False
@@ -34,7 +34,7 @@ class Condition:
 
 
 def condition_of(gateway: Gateway) -> Condition:
-    """That of a database on its primary, as far as its prepared transactions go."""
+    """Return a primary's condition, with only the fields about prepared transactions filled in."""
     prepared = gateway.transactions.prepared
     orphans = prepared.orphans({session.name for session in gateway.sessions.members()})
     return Condition(has_prepared=bool(prepared.names), orphans=orphans)
@@ -53,9 +53,9 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
 
 
 def ask_condition(guest: Guest) -> Condition:
-    """That of a group. Raises errors.Error if it has no primary."""
+    """Ask a group for its condition. Raises errors.Error if it has no primary."""
     try:
         told = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
-    except ProgrammingError:  # It is of an earlier version.
+    except ProgrammingError:  # The group runs an earlier version.
         return Condition()
     return Condition(*told[: len(fields(Condition))])

@@ -1,8 +1,9 @@
-"""Starts the processes of a node's groups by forking, so that they share the node's imported code and start at once.
+"""This module forks the processes of a node's groups, so that they share its imported code and start at once.
 
 A process with threads cannot be forked safely. The node therefore forks a server before it starts any, and that forks
 each group's process. It forks twice, and the node adopts the orphan, so that the process is the node's own child.
-Promises: the server ends with the node. Where it cannot be used, a group's process is started as a new program.
+
+The server exits with the node. Where it cannot be used, a group's process is started as a new program.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from pathlib import Path
 from typing import NoReturn
 
 SERVER_NAME, GROUP_NAME = "duckraft-fork", "duckraft-group"
-"""What `ps` calls the processes."""
+"""`ps` shows these process names."""
 _SET_CHILD_SUBREAPER = 36
 """An option of `prctl`."""
 _PROCESS_ID = struct.Struct("i")
@@ -36,26 +37,26 @@ class Forked:
         self._code: int | None = None
 
     def poll(self) -> int | None:
-        """Its exit code; None while it runs."""
+        """Return the exit code, or None while the process runs."""
         if self._code is None and (found := os.waitpid(self._id, os.WNOHANG))[0]:
             self._code = os.waitstatus_to_exitcode(found[1])
         return self._code
 
     def send_signal(self, number: int) -> None:
-        """Signal it, unless it has ended."""
+        """Send a signal, unless the process has exited."""
         if self.poll() is None:
             os.kill(self._id, number)
 
     def wait(self) -> None:
-        """Return when it has ended."""
+        """Wait until the process has exited."""
         if self._code is None:
             self._code = os.waitstatus_to_exitcode(os.waitpid(self._id, 0)[1])
 
 
 class ForkServer:
-    """Running until `close`. Made by a process that has no threads yet, on Linux; raises OSError.
+    """A `ForkServer` runs until `close`. Create it on Linux, before any thread starts. Raises OSError.
 
-    main: what a forked process runs, with a pipe as its standard input; gives the exit code.
+    Each forked process runs `main` with a pipe as its standard input, and exits with the code that `main` returns.
     """
 
     def __init__(self, main: Callable[[], int]) -> None:
@@ -72,7 +73,7 @@ class ForkServer:
         self._socket.settimeout(_ANSWER_S)
 
     def start(self, standard_input: int) -> Forked | None:
-        """A new process that reads this descriptor; None if the server is gone."""
+        """Fork a process with this descriptor as its standard input. Return None if the server is gone."""
         with suppress(OSError, struct.error):
             socket.send_fds(self._socket, [b"."], [standard_input])
             return Forked(*_PROCESS_ID.unpack(self._socket.recv(_PROCESS_ID.size)))
@@ -80,7 +81,7 @@ class ForkServer:
         return None
 
     def close(self) -> None:
-        """End the server, but not what it has started. Closing twice is fine."""
+        """Stop the server, but not the processes that it started. This is idempotent."""
         self._socket.close()
         self._server.send_signal(signal.SIGKILL)
         self._server.wait()
@@ -113,14 +114,14 @@ def _serve(requests: socket.socket, main: Callable[[], int]) -> int:
 
 
 def _become(name: str) -> None:
-    """Take a name, and a process group of its own: Ctrl-C is meant for the node, which ends the others in order."""
+    """Set the process name and start a new process group, so that Ctrl-C reaches only the node's main process."""
     os.setpgid(0, 0)
     with suppress(OSError):
         Path("/proc/self/comm").write_text(name)
 
 
 def _exit_after(main: Callable[[], int]) -> NoReturn:
-    """Never return into the code of the process that was forked."""
+    """Run `main` and exit with its code, so that a forked child never returns into its parent's code."""
     code = 1
     try:
         code = main()

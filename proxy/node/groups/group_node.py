@@ -1,9 +1,8 @@
-"""This node's part in one group: a node of the group's cluster, in a process of its own.
+"""This module runs this node's member of one replication group, in a separate process.
 
-Promises: the first node founds the group's cluster, once; the others join it, and so does a new node that has the
-name of one that is gone. A process that ends is started again, after a pause that grows. It keeps its port, unless that
-was taken.
-Leaves to others: which groups there are (`supervisor.py`), how the process is told what it is (`child.py`).
+The group's first node bootstraps the group's cluster, exactly once. The other nodes join it, as does a new node that
+reuses a former node's name. A process that exits is restarted with exponential backoff, on the same port unless that
+has been taken. `supervisor.py` decides which groups run, and `child.py` configures the process.
 """
 
 from __future__ import annotations
@@ -28,15 +27,15 @@ from .child import Child
 
 _PAUSE_S, _PAUSE_MAX_S = 0.5, 30.0
 _STEADY_S = 60.0
-"""Who has run for so long has not ended for what it was started with."""
+"""A process that has run this long did not fail because of its options, so its backoff is reset."""
 
 log = logging.getLogger("duckraft.groups")
 
 
 class GroupNode:
-    """That of one group, whose process runs from `look` to `wait`. One thread uses it.
+    """A `GroupNode` keeps one group's process running, from the first `look` until `wait`. One thread uses it.
 
-    me, options: of the node beside which it runs. folder: its data.
+    `me` and `options` belong to the parent node, and `folder` is the process's data directory.
     """
 
     def __init__(self, me: NodeIdentity, options: NodeOptions, records: GroupRecords, folder: Path) -> None:
@@ -51,13 +50,13 @@ class GroupNode:
 
     @property
     def is_running(self) -> bool:
-        """Whether it had a process at the last look."""
+        """Return whether the process was running at the last check."""
         return self._child is not None
 
     def look(self, group: Group, processes: int) -> None:
-        """Start the process if it does not run. Raises errors.Error.
+        """Start the process if it is not running, or send it updates. Raises errors.Error.
 
-        group: as it is noted now. processes: how many the node has.
+        `group` is the group's current record, and `processes` the node's number of processes.
         """
         if self._child is not None:
             code = self._child.exit_code()
@@ -85,18 +84,18 @@ class GroupNode:
         log.warning('process for group "%s" %s; retrying in %g s', group.name, what, self._pause_s)
 
     def ask_to_stop(self) -> None:
-        """Have the process end in order."""
+        """Ask the process to stop gracefully."""
         if self._child is not None:
             self._child.ask_to_stop()
 
     def wait(self) -> None:
-        """Return when it has ended."""
+        """Wait until the process has exited."""
         if self._child is not None:
             self._child.wait(self._options.clients.limits.drain_timeout_s)
             self._child = None
 
     def _may_start(self, group: Group) -> bool:
-        """Whether there is a cluster that it belongs to or can join, or it is to found one."""
+        """Return whether the process already belongs to the group's cluster, can join it, or should bootstrap it."""
         if is_of_member(self._folder):
             return True
         if not group.is_founded:
@@ -109,12 +108,12 @@ class GroupNode:
         return False
 
     def _is_to_found(self, group: Group) -> bool:
-        """Whether nobody has founded the group's cluster, by more than what this node has heard: that may be old."""
+        """Return whether the group still needs bootstrapping, by a fresh read, since the cached record may be stale."""
         latest = self._records.read().find(group.name)
         return latest is not None and latest.id == group.id and not latest.is_founded
 
     def _options_for(self, group: Group) -> NodeOptions:
-        """What the process is started with. Notes where it will listen."""
+        """Return the options for the process, and record its address in the coordination store."""
         member, clients = self._options.member, self._options.clients
         listen = Address.parse(member.listen)
         reached = Address.parse(member.advertise or member.listen)
@@ -144,5 +143,5 @@ class GroupNode:
 
 
 def _others(group: Group, node: str) -> Sequence[str]:
-    """Where the other nodes of a group listen."""
+    """Return the addresses of the group's other nodes."""
     return tuple(address for name, address in group.addresses.items() if name != node)

@@ -1,9 +1,9 @@
-"""The groups of nodes that keep shards, for a node of their home cluster:
-`duckraft.engine.gateway.services.groups.Groups`.
+"""This module implements `duckraft.engine.gateway.services.groups.Groups` for a node of the metadata group.
 
-Promises: a session is opened as soon as its group has a primary. A group that has had none for a while holds nobody up:
-who needs it is told at once.
-Leaves to others: running the groups (`supervisor.py`), noting them (`duckraft.engine.consensus.coordination.groups`).
+A session opens as soon as its replication group has a primary. If a group has had none for a while, callers get an
+error at once instead of waiting.
+
+`supervisor.py` runs the groups' processes, and `duckraft.engine.consensus.coordination.groups` stores their records.
 """
 
 from __future__ import annotations
@@ -40,17 +40,19 @@ _STEP_S = 0.05
 _LOOK_S = 0.3
 _CONDITION_S = 3.0
 _ANSWER_S = 1.0
-"""How long a node may take to answer before another one is asked who the primary is."""
+"""A node has this long to respond before another node is asked for the primary."""
 _LOST_S, _SILENT_S = 10.0, 5.0
-"""A group that has had no primary for so long is not waited for, nor one whose nodes are silent: a process that has
-failed is there again sooner."""
+"""Callers stop waiting once a group has had no primary, or no responding quorum, for this long.
+
+A failed process restarts sooner than that.
+"""
 
 
 class NodeGroups:
-    """Of one node, until `close`. Any thread may call its methods.
+    """A `NodeGroups` gives one node access to the replication groups until `close`. It is thread-safe.
 
-    me, options: of this node. home: its cluster. may_everything: whether what a client sends needs no check, by the
-    roles of this database. A group has none.
+    `me` and `options` describe this node, and `home` the metadata group. `may_everything` returns whether this
+    database's roles exempt a client from all checks. Groups have no roles of their own.
     """
 
     def __init__(
@@ -68,11 +70,11 @@ class NodeGroups:
         self._may_everything = may_everything
         self._guests: dict[str, Guest] = {}
         self._without_since_s: dict[str, float] = {}
-        """Since when a group has had no primary, by its id."""
+        """This maps a group's ID to the time since which it has had no primary."""
         self._lock = threading.Lock()
         self._is_closed = False
         self._untroubled = (False, 0.0)
-        """What `are_untroubled` has found, and until when that serves."""
+        """This caches the result of `are_untroubled`, with its expiry time."""
         self.on_loss: Callable[[], None] = lambda: None
         """Called when the link to a process of a group fails."""
         self._known = records.read(serializable=True)
@@ -82,7 +84,7 @@ class NodeGroups:
         self._following = KeptMirror("groups", records.follow, self._take)
 
     def close(self) -> None:
-        """End the sessions there, and the processes here in order. Closing twice is fine."""
+        """Close the sessions in the groups, and stop the local group processes gracefully. This is idempotent."""
         self._upkeep.close()
         self._looking.close()
         self._following.close()
@@ -91,23 +93,23 @@ class NodeGroups:
         self._supervisor.close()
 
     def processes(self) -> int:
-        """How many this node has, with its own."""
+        """Return this node's number of processes, including the main one."""
         return self._supervisor.processes()
 
     def names(self) -> Sequence[str]:
-        """Those that there are, by name."""
+        """Return the names of all groups."""
         return [group.name for group in self._known.groups]
 
     def known(self) -> Sequence[Group]:
-        """Those that there are, as they are noted."""
+        """Return the cached records of all groups."""
         return self._known.groups
 
     def states(self) -> Sequence[GroupState]:
-        """How they are, by name, as their nodes tell."""
+        """Return the state of each group as its nodes report it, ordered by name."""
         return [self._state(group) for group in self._known.groups]
 
     def are_untroubled(self) -> bool:
-        """As `Groups.are_untroubled`."""
+        """Return whether no built-in alert can apply to any group. The result is cached briefly."""
         if time.monotonic() > self._untroubled[1]:
             self._untroubled = (
                 all(map(self._is_untroubled, self._known.groups)),
@@ -122,16 +124,16 @@ class NodeGroups:
         return False
 
     def condition(self, group: str) -> Condition:
-        """As its primary tells. Raises errors.Error."""
+        """Ask a group's primary for the group's condition. Raises errors.Error."""
         return ask_condition(self._guest(self._find(group)))
 
     def release(self, group: str, nodes: Collection[str]) -> None:
-        """Have nodes leave a group. Raises errors.Error."""
+        """Remove nodes from a group. Raises errors.Error."""
         guest = self._guest(self._find(group))
         guest.release([one.name for one in guest.standing() if node_of_member(one.name) in nodes])
 
     def open_session(self, group: str, client: Client, timeout_s: float) -> GroupSession:
-        """A session on the database of a group. Raises ProgrammingError (42704), OperationalError (57P03, 53100)."""
+        """Open a session on a group's primary. Raises ProgrammingError (42704) or OperationalError (57P03, 53100)."""
         known = self._find(group)
         guest, vouched = self._guest(known), self._vouched(client)
         ends_at = time.monotonic() + timeout_s
@@ -161,11 +163,11 @@ class NodeGroups:
             time.sleep(_STEP_S)
 
     def replicas(self, group: str) -> Sequence[str]:
-        """The nodes at which a group can be read now, its primary first. Raises ProgrammingError (42704)."""
+        """Return the nodes that can serve a group's reads, its primary first. Raises ProgrammingError (42704)."""
         return [node_of_member(one.name) for one in self._guest(self._find(group)).present()]
 
     def open_reader(self, group: str, node: str, client: Client) -> GroupSession:
-        """A session for reads at one of them. Raises ProgrammingError (42704), OperationalError (57P03)."""
+        """Open a read session on a group's replica. Raises ProgrammingError (42704) or OperationalError (57P03)."""
         guest, reader = self._guest(self._find(group)), replace(self._vouched(client), is_reader=True)
         for member in guest.present():
             if node_of_member(member.name) == node and (session := guest.open_at(member, reader, _ANSWER_S)):
@@ -175,25 +177,26 @@ class NodeGroups:
         )
 
     def _find(self, name: str) -> Group:
-        """The group of this name. Raises ProgrammingError (42704)."""
+        """Return the group with this name. Raises ProgrammingError (42704)."""
         found = self._known.find(name) or self._records.read().find(name)
         if found is None:
             raise no_such_group(name)
         return found
 
     def _guest(self, group: Group) -> Guest:
-        """This node in the group's cluster. Raises OperationalError (57P03) after `close`."""
+        """Return this node's client for a group's cluster. Raises OperationalError (57P03) after `close`."""
         with self._lock:
-            if self._is_closed:  # Nobody would close a new one, and its threads would keep the process alive.
+            # A new client would never be closed, and its threads would keep the process alive.
+            if self._is_closed:
                 raise OperationalError("this node is shutting down", sqlstate="57P03", retryable=True)
             if group.id not in self._guests:
-                # What the caller has may be older than the addresses that `_take` has told the others.
+                # The caller's record may be older than the addresses that `_take` has given the other clients.
                 latest = next((one for one in self._known.groups if one.id == group.id), group)
                 self._guests[group.id] = Guest(self._me, self._credentials, latest, lambda: self.on_loss())
             return self._guests[group.id]
 
     def guests(self) -> Sequence[Guest]:
-        """This node in the clusters of all groups that are founded."""
+        """Return this node's clients for all groups that have been bootstrapped."""
         return [self._guest(group) for group in self._known.groups if group.is_founded]
 
     def _look(self) -> None:
@@ -203,7 +206,7 @@ class NodeGroups:
             guest.look()
 
     def _take(self, known: KnownGroups) -> None:
-        """Other groups are noted, or others of their addresses."""
+        """Apply a change of the groups or their addresses from the coordination store."""
         self._known = self._supervisor.known = known
         self._supervisor.wake()
         by_id = {group.id: group for group in known.groups}
@@ -215,9 +218,9 @@ class NodeGroups:
             guest.close()
 
     def _vouched(self, client: Client) -> Client:
-        """The client as the group is to take it: what it may do was looked at here.
+        """Return the client identity to present to a group, after its privileges have been checked here.
 
-        By its node the group knows that this one finds the primary, and refuses what comes to another.
+        Its `node` field signals that this node locates the primary itself, so any other member rejects its statements.
         """
         protocol = EMBEDDED if self._may_everything(replace(client, role="")) else client.protocol
         return replace(client, user="", identity="", role="", node=self._me.name, protocol=protocol)
