@@ -1,7 +1,4 @@
-"""The process `duckraft`, which is also `python -m duckraft.shell`: how it begins and ends.
-
-Leaves to others: all that it does (`cli.py`).
-"""
+"""This module starts and ends the `duckraft` process (also `python -m duckraft.shell`). `cli.py` does the work."""
 
 from __future__ import annotations
 
@@ -14,18 +11,18 @@ from .running import no_garbage_collection
 
 
 def main() -> None:
-    """The entry point `duckraft`."""
+    """Run the `duckraft` command."""
     code: object = None
 
     def leave() -> None:
-        """The shell has closed all that it opened. To take its modules apart takes longer than a small statement."""
+        """Skip interpreter teardown, which is slower than a small statement. The shell has closed its resources."""
         if isinstance(code, int):
-            with suppress(OSError, ValueError):  # Python comes upon it again, and tells it.
+            with suppress(OSError, ValueError):  # Python's own exit hits the error again and reports it.
                 sys.stdout.flush()
                 sys.stderr.flush()
                 os._exit(code)
 
-    atexit.register(leave)  # The first is called last, when all others are done and all threads have ended.
+    atexit.register(leave)  # Registered first, this runs after all other handlers and threads have ended.
     with no_garbage_collection():
         from . import cli
     try:

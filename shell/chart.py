@@ -1,8 +1,7 @@
-"""A result drawn as a chart of characters: bars for a column of names, lines for one of numbers or times.
+"""This module draws a result as a text chart: bars for categories, and lines for numbers or times.
 
-Promises: the first column is what the others, as far as they are numbers, are drawn against. Values that are missing or
-not finite leave a gap. Nothing of a value reaches the terminal that it would obey.
-Leaves to others: where rows come from (`commands/plotting.py`), how large the chart may be (`output.py`).
+The numeric columns are plotted against the first column. Missing and non-finite values are left out, and control
+characters in values never reach the terminal. `commands/plotting.py` supplies the rows, and `output.py` the size.
 """
 
 from __future__ import annotations
@@ -21,25 +20,25 @@ _COLOURS = ("cyan", "orange", "green", "magenta", "red", "blue")
 _CODES = {"blue": 34, "orange": 33, "green": 32, "red": 31, "magenta": 35, "cyan": 36}
 _EIGHTHS = " ▏▎▍▌▋▊▉"
 _TICKS_APART_CHARS = 18
-"""How much room a mark below a chart of lines has."""
+"""Each x-axis label of a line chart gets this many characters."""
 _COLUMNS_PER_LINE = 5
-"""So that a chart of lines is about twice as wide as it is high."""
+"""This ratio makes a line chart about twice as wide as it is high."""
 _SMALLEST = (16, 8)
-"""Columns and lines that a chart of lines takes at least: plotext needs them."""
+"""plotext needs at least this many columns and lines."""
 _LAST_S = datetime(9999, 12, 31, tzinfo=UTC).timestamp()
-"""Infinity comes as the last moment that Python has, which as a number is rounded to one behind it."""
+"""Labels are capped here, because infinity arrives as `datetime.max`, whose timestamp rounds out of range."""
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
-    """What is drawn. places: what stands in the first column. series: by name, one number or None for each place."""
+    """A `Chart` holds the x values (`places`) and named series, each with a number or None per x value."""
 
     places: Sequence[object]
     series: dict[str, list[float | None]]
 
 
 def chart_of(columns: Sequence[Column], rows: Sequence[Row]) -> Chart | None:
-    """The chart of a result; None if it has no numbers to draw."""
+    """Build the chart of a result, or return None if it has no numbers to plot."""
     width = len(columns)
     numeric = [index for index in range(width) if _is_numeric([row[index] for row in rows])]
     drawn = [index for index in numeric if index > 0]
@@ -55,7 +54,7 @@ def chart_of(columns: Sequence[Column], rows: Sequence[Row]) -> Chart | None:
 
 
 def draw(chart: Chart, columns: int, lines: int, colour: bool) -> str:
-    """The chart as text that is at most so wide. lines: how high a chart of lines is, and how many bars are shown."""
+    """Render a chart at most `columns` wide. `lines` limits the height of a line chart or the number of bars."""
     points = [_position(place) for place in chart.places]
     known = [point for point in points if point is not None]
     if len(known) > 1 and len(known) >= sum(place is not None for place in chart.places):
@@ -78,7 +77,7 @@ def _number(value: object) -> float | None:
 
 
 def _position(place: object) -> float | None:
-    """Where something is on a line of numbers or times; None for what has no place there."""
+    """Return a value's coordinate on a numeric or time axis, or None if it has none."""
     match place:
         case bool():
             return None
@@ -93,7 +92,7 @@ def _position(place: object) -> float | None:
 
 
 def _distinct(names: Sequence[str]) -> list[str]:
-    """Names of columns, those that were there already with a number."""
+    """Return the column names with a numeric suffix on repeated names."""
     found: list[str] = []
     for name in names:
         count = found.count(name)
@@ -102,7 +101,7 @@ def _distinct(names: Sequence[str]) -> list[str]:
 
 
 def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:
-    """A bar for each number, those of one place below one another."""
+    """Render a bar chart, with the bars of each category on consecutive lines."""
     shown = max(lines // len(chart.series), 1)
     places = ["NULL" if place is None else show_controls(str(place)) for place in chart.places[:shown]]
     numbers = [value for values in chart.series.values() for value in values if value is not None]
@@ -127,7 +126,7 @@ def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:
 
 
 def _legend(chart: Chart, colour: bool) -> list[str]:
-    """A line that tells the series apart, if there are several."""
+    """Return the legend line, or no lines if there is only one series."""
     if len(chart.series) == 1:
         return []
     names = (_painted("█ ", number, colour) + show_controls(name) for number, name in enumerate(chart.series))
@@ -135,7 +134,7 @@ def _legend(chart: Chart, colour: bool) -> list[str]:
 
 
 def _bar(value: float | None, low: float, high: float, width: int) -> str:
-    """A bar from zero to a value, on a scale from `low` to `high`."""
+    """Render a bar from zero to `value` on a scale from `low` to `high`."""
     if value is None or low == high:
         return " " * width
     cells = width / (high - low)
@@ -159,7 +158,7 @@ def _painted(text: str, number: int, colour: bool) -> str:
 
 
 def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: int, colour: bool) -> str:
-    """A line for each column of numbers, through its points from left to right."""
+    """Render a line chart with one line per series, sorted by x value."""
     import plotext
 
     legend = _legend(chart, colour)
@@ -196,7 +195,7 @@ def _marks(points: Sequence[float], count: int) -> list[float]:
 
 
 def _times(marks: Sequence[float]) -> list[str]:
-    """Moments as short texts that tell them apart."""
+    """Format timestamps as short axis labels, with a precision that suits their range."""
     moments = [datetime.fromtimestamp(min(mark, _LAST_S), UTC) for mark in marks]
     spread_s = marks[-1] - marks[0]
     form = "%Y-%m-%d" if spread_s > 3 * 86_400 else "%m-%d %H:%M" if spread_s > 43_200 else "%H:%M:%S"

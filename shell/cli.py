@@ -1,7 +1,7 @@
-"""The command line: `duckraft [PATH]` and `duckraft tour`. Options in, exit code out.
+"""This module parses the command line of `duckraft [PATH]` and `duckraft tour`, and returns the exit code.
 
-Promises: no traceback for anything a user can do; rows alone on standard output; the exit codes of `exit_codes.py`.
-Leaves to others: everything but options (`program.py`, `tour/`).
+No user input causes a traceback, standard output carries only rows, and the exit codes are those of `exit_codes.py`.
+`program.py` and `tour/` do the work.
 """
 
 from __future__ import annotations
@@ -30,15 +30,15 @@ if TYPE_CHECKING:
 
 
 class FormatName(click.Choice[str]):
-    """The name of a format, or what psql and DuckDB call it."""
+    """This option type accepts a format's name, or its alias from psql or DuckDB."""
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Our name. Fails with click's usage error."""
+        """Return the canonical format name, or fail with click's usage error."""
         return super().convert(ALIASES.get(value, value), param, ctx)
 
 
 class OrderedSteps(click.Command):
-    """A command that remembers in which order `-c` and `-f` were given, which click forgets across two options."""
+    """This command records the relative order of `-c` and `-f`, which click loses between different options."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         """Parse, and leave the names of the given options in `ctx.meta`, in the order of the command line."""
@@ -202,7 +202,7 @@ def shell_command(
 
 
 def _set_variable(settings: Settings, definition: str) -> None:
-    """Do one `-v`. Raises UsageError."""
+    """Apply one `-v NAME=VALUE` option. Raises UsageError."""
     from .variables import set_variable
 
     name, equals, value = definition.partition("=")
@@ -243,11 +243,11 @@ def tour_command(shards: int, path: Path | None, chapters: tuple[int, ...], paus
 
 
 OTHERS = ("tour", "serve", "start", "cluster", "restore", "completion")
-"""First words of command lines that are not about the shell."""
+"""These first arguments select a subcommand instead of the shell."""
 
 
 def command_for(first_word: str) -> click.Command:
-    """What a command line that begins so is for. Only that is loaded."""
+    """Return the command that the first argument selects, importing only that command."""
     match first_word:
         case "tour":
             return tour_command
@@ -276,24 +276,24 @@ def command_for(first_word: str) -> click.Command:
 
 
 class _Duckraft(click.Group):
-    """The shell's own options, and the other commands. Its argument is no command, but a directory."""
+    """This group combines the shell's options with the subcommands. Its argument may also be a directory."""
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """Options and commands, or else files: bash takes the one or the other."""
+        """Complete options and commands, or else file names, because bash cannot mix the two."""
         from click.shell_completion import CompletionItem
 
         return super().shell_complete(ctx, incomplete) or [CompletionItem(incomplete, type="file")]
 
 
 def whole_command() -> click.Group:
-    """The whole command line as one tree, for what has to know all of it: completion and the manual page."""
+    """Return the whole command tree, which shell completion and the manual page need."""
     options = [one for one in shell_command.params if isinstance(one, click.Option)]
     return _Duckraft("duckraft", commands={name: command_for(name) for name in OTHERS}, params=list(options))
 
 
 def run(arguments: Sequence[str]) -> int:
     """Do what the command line says and return the exit code."""
-    if list(arguments) == ["help"]:  # Many programs have this command; nobody means a new database.
+    if list(arguments) == ["help"]:  # `help` is a common subcommand, and unlikely to mean a new database.
         arguments = ["--help"]
     with no_garbage_collection():
         chosen = command_for(arguments[0] if arguments else "")
@@ -316,7 +316,7 @@ def run(arguments: Sequence[str]) -> int:
 
 
 def _configured(arguments: Sequence[str]) -> dict[str, Any] | None:
-    """The user's own defaults for options. Only people who look at a terminal get them: scripts do the same for all."""
+    """Return the user's configured option defaults, or None outside a terminal, so that scripts are portable."""
     if "--no-rc" in arguments or not sys.stdout.isatty():
         return None
     from .configuration.file import read_options
@@ -325,11 +325,11 @@ def _configured(arguments: Sequence[str]) -> dict[str, Any] | None:
 
 
 def _end_quietly_without_reader(work: Callable[[], int]) -> int:
-    """The exit code of `work`; if the reader of standard output goes away, that of a filter that is stopped by it."""
+    """Return the exit code of `work`, or the SIGPIPE exit code if the reader of standard output goes away."""
     try:
         return work()
     except BrokenPipeError:
-        # What is left in the buffer goes nowhere, so that Python's own flush at exit does not fail again.
+        # Send the buffered output to /dev/null, so that Python's flush at exit does not fail again.
         nowhere = os.open(os.devnull, os.O_WRONLY)
         os.dup2(nowhere, 1)
         os.close(nowhere)
@@ -337,7 +337,7 @@ def _end_quietly_without_reader(work: Callable[[], int]) -> int:
 
 
 def _open_closed_streams() -> None:
-    """Whoever started this may have closed standard streams: no file that is opened may get the number of one."""
+    """Open closed standard streams on /dev/null, so that no later file gets one of their descriptors."""
     while (descriptor := os.open(os.devnull, os.O_RDWR)) < 3:
         pass
     os.close(descriptor)
@@ -347,7 +347,7 @@ def _open_closed_streams() -> None:
 
 
 def _complete(instruction: str) -> int:
-    """Answer the system's shell, which asks what may stand next."""
+    """Answer a completion request from the system shell."""
     from .configuration.completion import answer
 
     return answer(whole_command(), instruction)

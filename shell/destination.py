@@ -1,4 +1,4 @@
-"""Where rows go in place of standard output: into a file, or to the standard input of a program."""
+"""This module redirects rows from standard output to a file or to a program's standard input."""
 
 from __future__ import annotations
 
@@ -10,22 +10,22 @@ if TYPE_CHECKING:
     import subprocess
 
 STANDARD_OUTPUT = "|cat"
-"""The target for who needs a path for standard output. Opening /dev/stdout would empty a file that it was sent into."""
+"""This target gives standard output a path. Opening /dev/stdout would truncate a file that it is redirected to."""
 
 
 class Destination:
-    """It is open from the beginning until `close`.
+    """A `Destination` is an output file or pipe, open from construction until `close`. Raises OSError.
 
-    target: the name of a file, which is made anew, or `|` and a line for the system's shell. Raises OSError.
+    `target` is the name of a file to overwrite, or `|` followed by a shell command.
     """
 
     def __init__(self, target: str) -> None:
         self.stream: TextIO
         self._program: subprocess.Popen[bytes] | None = None
         self.suffix = ""
-        """How the name of the file ends, such as `.csv`."""
+        """This is the file's extension, such as `.csv`."""
         self.has_rows = False
-        """Whether a result was written to it."""
+        """This is True once a result has been written."""
         if target.startswith("|"):
             self.name = target[1:].strip()
             from subprocess import PIPE, Popen
@@ -40,11 +40,11 @@ class Destination:
 
     @property
     def path(self) -> str:
-        """A name under which it can be opened for writing."""
+        """Return a path by which the destination can be opened for writing."""
         return self.name if self._program is None else f"/dev/fd/{self.stream.fileno()}"
 
     def close(self) -> None:
-        """Finish it, and wait for the program to end. Raises OSError if the last rows could not be written."""
+        """Close the stream and wait for any program to exit. Raises OSError if the last rows cannot be written."""
         try:
             self.stream.close()
         finally:

@@ -1,10 +1,10 @@
-"""How a command, a script or the whole shell ends early. What goes wrong in a statement is an `engine.errors.Error`."""
+"""These exceptions end a command, a script or the shell early. Statements raise `engine.errors.Error` instead."""
 
 from __future__ import annotations
 
 
 class CommandError(Exception):
-    """A command of the shell was given wrongly, or could not do its work. The text is for the user."""
+    """A shell command was used incorrectly or has failed. The message is shown to the user."""
 
 
 class StopScript(Exception):  # noqa: N818  (not an error: one was told already)
@@ -12,7 +12,7 @@ class StopScript(Exception):  # noqa: N818  (not an error: one was told already)
 
 
 class Quit(Exception):  # noqa: N818  (not an error: the user asked for it)
-    """The user asked to leave. code: the exit code that was given, if any."""
+    """The user asked to quit. `code` is the requested exit code, if any."""
 
     def __init__(self, code: int | None = None) -> None:
         super().__init__()

@@ -1,16 +1,16 @@
-"""The exit codes of the program, which scripts rely on."""
+"""This module defines the program's exit codes, on which scripts rely."""
 
 FINE = 0
 USAGE = 1
-"""A wrong option, a file that cannot be read or written, a command of the shell used wrongly."""
+"""An option is invalid, a file cannot be read or written, or a shell command was misused."""
 NO_DATABASE = 2
 """The database cannot be opened or reached."""
 SQL_ERROR = 3
 TIMEOUT = 4
-"""A statement took longer than `statement_timeout`, or a lock than `lock_timeout`."""
+"""A statement exceeded `statement_timeout`, or a lock wait exceeded `lock_timeout`."""
 BUG = 70
-"""Something in duckraft that nobody foresaw, outside a statement: EX_SOFTWARE of sysexits.h."""
+"""An internal error occurred outside a statement. This is EX_SOFTWARE of sysexits.h."""
 INTERRUPTED = 130
-"""Ctrl-C: 128 + SIGINT, as shells count it."""
+"""The user pressed Ctrl-C. By shell convention this is 128 + SIGINT."""
 BROKEN_PIPE = 141
-"""The reader of our output went away: 128 + SIGPIPE, as every filter that is stopped by it."""
+"""The reader of the output went away. This is 128 + SIGPIPE, as for any Unix filter."""

@@ -1,8 +1,8 @@
-"""The shell's heart: does statements and commands one after the other, whatever they come from.
+r"""This module is the core of the shell: it executes statements and commands in order, whatever their source.
 
-Promises: `-c`, `-f`, standard input, `\\i` and the prompt all go through here and behave alike. Each error is told
-once, where it happens, with the place in the source; `exit_code` remembers the first.
-Leaves to others: cutting text (`script.py`), printing (`output.py`), what commands do (`commands/`).
+`-c`, `-f`, standard input, `\i` and the prompt all go through it and behave alike. Each error is reported once, when it
+occurs, with its source location, and the first error determines `exit_code`. `script.py` splits the text, `output.py`
+prints, and `commands/` implements the commands.
 """
 
 from __future__ import annotations
@@ -38,17 +38,17 @@ if TYPE_CHECKING:
 
 SYNTAX_ERROR = "42601"
 _STOPPED = ("57014", "55P03")
-"""SQLSTATEs of statements that were stopped, or that gave up waiting for a lock."""
+"""These SQLSTATEs report a canceled statement and a lock wait that timed out."""
 
 _COPIES_STREAM = re.compile(r"\s*COPY\b(?:[^']|'[^']*')*?\b(?:FROM\s+STDIN|TO\s+STDOUT)\b", re.IGNORECASE)
 
 MAX_NESTING = 16
-"""How deep scripts may run scripts: a script that runs itself ends with an error, not with a full stack."""
+"""Scripts may be nested this deep, so a script that includes itself fails without overflowing the stack."""
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """An error that was told. statement: the text that was sent. place: where it stands."""
+    """A `Failure` is a reported error, with the SQL that was sent and its source location."""
 
     error: Error
     statement: str
@@ -56,11 +56,11 @@ class Failure:
 
 
 class Interpreter:
-    """One session with its settings and streams.
+    """An `Interpreter` runs shell input in one session, with its settings and output streams.
 
-    place: the database's directory, or the URL of its server; None in memory. changes: grows with every statement that
-    may have changed the schema. last_error: the latest of a statement.
-    next_input: what the next prompt begins with.
+    `place` is the database's directory or server URL, or None for an in-memory database. `changes` counts the
+    statements that may have changed the schema. `last_error` is the latest statement error, and `next_input` prefills
+    the next prompt.
     """
 
     def __init__(
@@ -83,25 +83,25 @@ class Interpreter:
         self._belongings = Belongings()
         self._last: Statement | None = None
         self._sent: tuple[Statement, Expanded] | None = None
-        """What runs, or ran last, of the text of the source."""
+        """This is the source statement that is running or ran last, with its expansion."""
         self._nesting = 0
         self._cancelled = threading.Event()
 
     def close(self) -> None:
-        """Finish the output file and the session."""
+        """Close the output file and the session."""
         try:
             self.output.close()
         finally:
             self.session.close()
 
     def _new_session(self) -> Session | RemoteSession:
-        """A session that may do what the settings allow. Raises Error."""
+        """Open a session restricted by the `safe` and `read_only` settings. Raises Error."""
         from duckraft.engine.database import Database
 
         if self.settings.safe and isinstance(self.database, Database):
             from duckraft.engine.gateway.services.sessions import Client
 
-            # To the engine this is a user without rights on files.
+            # The engine treats this client as a user without file privileges.
             session: Session | RemoteSession = self.database.session(Client(protocol="shell"))
         else:
             session = self.database.session()
@@ -110,9 +110,9 @@ class Interpreter:
         return session
 
     def connect(self, database: Database | RemoteDatabase, place: Path | str | None) -> None:
-        """Go on with a new session, and perhaps another database, which is this shell's to close from now on.
+        """Switch to a new session on `database`, which the shell then owns and closes.
 
-        Raises Error, and goes on as before then.
+        If this raises Error, the previous session stays in use.
         """
         previous, self.database = self.database, database
         try:
@@ -130,11 +130,11 @@ class Interpreter:
             previous.close()
 
     def run_text(self, text: str, name: str = "", folder: Path | None = None) -> None:
-        """Do everything in `text`. name, folder: see Source. Raises StopScript, Quit."""
+        """Run all statements and commands in `text`. See `Source` for the other arguments. Raises StopScript, Quit."""
         self.run_items(parse(text), name, folder)
 
     def run_items(self, items: Iterable[Item], name: str = "", folder: Path | None = None) -> None:
-        """Do these in order. Raises StopScript after an error, unless errors are to be passed over; Quit."""
+        """Run items in order. Raises Quit, and StopScript after an error if `stop_on_error` is set."""
         outer, source = self.source, Source(name, folder)
         self.source = source
         is_typed = self.output.interactive and not name
@@ -149,7 +149,7 @@ class Interpreter:
         finally:
             self.source = outer
             if source.unfinished is not None and is_typed:
-                # Somebody has looked something up while typing.
+                # The user ran a command in the middle of typing a statement.
                 self.next_input = f"{source.unfinished.text} "
 
     def run_file(self, path: Path) -> None:
@@ -169,9 +169,9 @@ class Interpreter:
             self._nesting -= 1
 
     def statement_before(self) -> str:
-        """The text of the statement that a command stands behind, such as `\\g`, or else of the one that ran last.
+        r"""Return the query buffer for a command such as `\g`: the unfinished statement, or else the last one.
 
-        It counts as sent. Raises CommandError if there is none.
+        The statement then counts as sent. Raises CommandError if there is none.
         """
         statement = self.source.unfinished or self._last
         if statement is None:
@@ -180,7 +180,7 @@ class Interpreter:
         return self._expanded(statement).text
 
     def _run_item(self, item: Item) -> None:
-        """Do one, and tell what goes wrong."""
+        """Run one statement or command, and report any error."""
         source = self.source
         if isinstance(item, Statement):
             if source.skips:
@@ -212,7 +212,7 @@ class Interpreter:
             self._failed(exit_codes.SQL_ERROR)
 
     def _run_statements(self, statement: Statement) -> None:
-        """Run a statement of the source, or the several that its variables made of it."""
+        """Run a source statement, which variable expansion may have turned into several."""
         expanded = self._expanded(statement)
         if _COPIES_STREAM.match(expanded.text):
             self._copy_stream(expanded.text)
@@ -221,11 +221,11 @@ class Interpreter:
             self.execute(expanded.text, self._echoed(expanded.text))
             return
         for one in split_script(expanded.text).all_statements():
-            # Blanks in front keep the places of errors right.
+            # Leading spaces keep error positions correct.
             self.execute(" " * one.start + one.text, self._echoed(one.text))
 
     def _copy_stream(self, sql: str) -> None:
-        """Do a COPY of standard input or output as `\\copy` does: DuckDB would cut off what a file has already."""
+        r"""Run a COPY of standard input or output as `\copy`, since DuckDB would truncate a redirected file."""
         from .commands import run_command
 
         self._sent = None
@@ -241,13 +241,13 @@ class Interpreter:
         self.tell_notices()
 
     def _expanded(self, statement: Statement) -> Expanded:
-        """The text to send, which errors are about from now on."""
+        """Expand a statement's variables, and record it as the statement that later errors refer to."""
         expanded = expand(statement.text, self.settings.variables)
         self._last, self._sent = statement, (statement, expanded)
         return expanded
 
     def _tell(self, error: Error, place: str) -> None:
-        """Print an error with its place in the source. place: of the whole statement or command."""
+        """Print an error with its source location. `place` is the location of the whole statement or command."""
         text = ""
         if self._sent is not None:
             statement, expanded = self._sent
@@ -260,7 +260,7 @@ class Interpreter:
         self.output.error(error, text, place)
 
     def _remember(self, error: Error | None) -> None:
-        """How a statement ended, as variables for the script."""
+        """Store a statement's outcome in script variables such as ERROR and SQLSTATE."""
         variables = self.settings.variables
         variables["ERROR"] = "false" if error is None else "true"
         variables["SQLSTATE"] = "00000" if error is None else error.sqlstate
@@ -275,17 +275,20 @@ class Interpreter:
         return exit_codes.SQL_ERROR
 
     def tell_notices(self) -> None:
-        """Print what the statements that have succeeded have to tell."""
+        """Print the session's pending notices."""
         for notice in self.session.take_notices():
             self.output.warn(notice)
 
     def query(self, sql: str) -> list[Row]:
-        """The rows of a statement that the shell itself needs. Raises Error."""
+        """Run an internal query of the shell and return its rows. Raises Error."""
         with closing(self.session.execute(sql)) as result:
             return result.fetchall()
 
     def read(self, sql: str, rows_max: int) -> tuple[Sequence[Column], list[Row]]:
-        """What a statement of the user gives, up to so many rows, for a command that uses it. Raises as `execute`."""
+        """Run the user's statement for a command, returning its columns and up to `rows_max` rows.
+
+        Raises the same errors as `execute`.
+        """
         found: list[tuple[Sequence[Column], list[Row]]] = []
 
         def work() -> None:
@@ -297,7 +300,7 @@ class Interpreter:
         return found[0]
 
     def renew_connection(self) -> bool:
-        """Connect again if the server has hung up while nothing ran. Returns whether a transaction was lost by that.
+        """Reconnect if the server has closed the idle connection. Return whether a transaction was lost.
 
         Raises Error if no server answers.
         """
@@ -309,9 +312,9 @@ class Interpreter:
         return was_in_transaction
 
     def _is_cut_off(self, error: Error) -> bool:
-        """Whether the server is out of reach. At the prompt, the connection is made anew if that is possible.
+        """Return whether the server is unreachable after `error`.
 
-        error: what has just been told; if that was a vain attempt already, there is no second one.
+        An interactive shell first tries to reconnect, unless `error` was itself a failed connection attempt.
         """
         if not self.session.closed:
             return False
@@ -323,7 +326,7 @@ class Interpreter:
         return self.session.closed
 
     def _connect_again(self, patience_s: float = 0.0) -> None:
-        """Go on with a new session, and tell what the old one had. Raises Error."""
+        """Open a new session, and report the state that was lost with the old one. Raises Error."""
         lost = self.session
         self.session = reconnecting.open_again(self._new_session, patience_s, self.output.notice)
         told = f"Reconnected. {self._belongings.lose(lost.transaction_state)}"
@@ -336,15 +339,15 @@ class Interpreter:
             raise StopScript
 
     def execute(self, sql: str, echo: str = "") -> None:
-        """Run one statement and print what it gives. Raises Error, OSError; KeyboardInterrupt once it is cancelled.
+        """Print `echo`, run one statement and print its result.
 
-        echo: what is printed before.
+        Raises Error or OSError, or KeyboardInterrupt if the statement is canceled.
         """
         self._cancelled.clear()
         start = time.perf_counter()
 
         def work() -> None:
-            # Whoever has seen the echo may interrupt what it shows.
+            # Echo here, so that a user who sees the statement can already interrupt it.
             self._echo(echo)
             self._execute_and_print(sql)
             self.tell_notices()
@@ -357,7 +360,7 @@ class Interpreter:
                 self.output.notice(f"Time: {(time.perf_counter() - start) * 1000:,.3f} ms")
 
     def _run_in_view(self, work: Callable[[], None]) -> None:
-        """Do `work`, which runs a statement, and show how far it is if that takes long."""
+        """Call `work`, which runs a statement, and show its progress if it takes long."""
         if not self.output.shows_progress or self.session.closed:
             run_cancellable(work, self._cancel)
             return
@@ -396,7 +399,7 @@ class Interpreter:
             result.close()
 
     def _go_on(self) -> None:
-        """Raises QueryCanceledError once the running statement is cancelled."""
+        """Raise QueryCanceledError if the running statement has been canceled."""
         if self._cancelled.is_set():
             raise QueryCanceledError("the statement was canceled")
 

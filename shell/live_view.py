@@ -1,8 +1,8 @@
-"""What a statement is doing, shown while somebody waits for it: a bar for each shard, or for each node if many.
+"""This module shows a running statement's progress, with a bar per shard, or per node if there are many.
 
-Promises: nothing is asked or shown in the first half second. The view is gone before anything else is printed, and
-whatever happens to the statement. All figures are those of `duckraft.progress`; what that does not know is not shown.
-Leaves to others: when a statement runs (`interpreter.py`), whether anybody looks (`output.py`).
+Nothing is queried or shown in the first half second. The view disappears before anything else is printed, and however
+the statement ends. All statistics come from `duckraft.progress`. `interpreter.py` runs the statement, and `output.py`
+decides whether to show progress.
 """
 
 from __future__ import annotations
@@ -31,17 +31,17 @@ if TYPE_CHECKING:
 AFTER_S = 0.5
 _EVERY_S = 0.2
 _PATIENCE_S = 1.0
-"""How long the end of a statement may wait for its last figures."""
+"""A finished statement waits at most this long for its final statistics."""
 _LINES_AROUND = 3
 _ECHO_COLUMNS = 3
-"""Room for the `^C` that a terminal writes: on a line of its own it would stay when the view goes."""
+"""These columns are reserved for the terminal's `^C` echo, which would stay on screen if it wrapped."""
 _NARROW_COLUMNS = 50
-"""In a smaller window bars and figures have the room of names and bytes."""
+"""A window narrower than this omits the byte counts."""
 
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A row of `duckraft.progress`."""
+    """A `Step` is a row of `duckraft.progress`."""
 
     part: str | None
     node: str
@@ -54,7 +54,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Bar:
-    """A line of the view. done: from 0 to 1; None if nobody knows."""
+    """A `Bar` is one line of the view. `done` ranges from 0 to 1, and is None if unknown."""
 
     name: str
     done: float | None
@@ -63,9 +63,9 @@ class Bar:
 
 
 class LiveView:
-    """The view of one statement, which begins now.
+    """A `LiveView` shows the progress of the statement that is starting in `session`.
 
-    session: what runs it. open_session: opens another one, which asks how far it is.
+    `open_session` opens a second session, which polls the progress.
     """
 
     def __init__(
@@ -83,18 +83,18 @@ class LiveView:
         self._asking: Session | RemoteSession | None = None
 
     def tick(self) -> None:
-        """Show it, if it is time and nothing was printed yet. To be called again and again by who waits."""
+        """Show the view once the delay has passed, unless it was hidden. The waiting thread calls this repeatedly."""
         if self._thread is None and not self._is_hidden and time.monotonic() - self._begun_at >= AFTER_S:
             try:
                 self._thread = start_thread(self._ask_on, name="duckraft-live-view", daemon=True)
             except Error:  # The statement goes on without a view.
                 self._is_hidden = True
                 return
-            with suppress(OSError):  # The statement goes on without a terminal, until somebody ends it.
+            with suppress(OSError):  # The statement continues even if the terminal is gone.
                 self._show()
 
     def hide(self) -> None:
-        """Take it off the screen for good: something else is about to be printed. Any thread may call it."""
+        """Remove the view permanently, before other output is printed. This is thread-safe."""
         with self._lock:
             self._is_hidden = True
             live, self._live = self._live, None
@@ -103,7 +103,7 @@ class LiveView:
                     live.stop()
 
     def end(self, *, has_succeeded: bool) -> str:
-        """The statement is over. Returns a line about it if the view was shown and it did what it should."""
+        """Stop the view. Return a summary line if it was shown and the statement succeeded, or else ""."""
         self.hide()
         self._over.set()
         if self._thread is None:
@@ -138,8 +138,8 @@ class LiveView:
         return draw(bars, time.monotonic() - self._begun_at, columns)
 
     def _ask_on(self) -> None:
-        """Ask how far it is until it is over, and then once more."""
-        # Somebody without the right to ask sees the time alone.
+        """Poll the progress until the statement ends, and then once more."""
+        # A user without the privilege to query progress sees only the elapsed time.
         with suppress(Error), self._open_session() as session:
             self._asking = session
             while True:
@@ -165,7 +165,7 @@ def _question(session: Session | RemoteSession) -> str:
 
 
 def bars_of(steps: Sequence[Step], count_max: int) -> list[Bar]:
-    """A bar for each shard; for each node if those are more than fit, or if its shards are read together."""
+    """Return one bar per step, or one per node if there are more than `count_max` steps."""
     if len(steps) <= count_max:
         return [_bar_of(step) for step in steps]
     nodes: dict[str, list[Step]] = {}
@@ -196,7 +196,7 @@ def _bar_of(step: Step) -> Bar:
 
 
 def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
-    """The view as it is at this moment."""
+    """Render the current state of the view."""
     from rich.console import Group
     from rich.progress_bar import ProgressBar
     from rich.table import Table
@@ -222,7 +222,7 @@ def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
 
 
 def summary(steps: Sequence[Step], spent_s: float) -> str:
-    """What a statement has done, in a line; nothing if it needed no shard: `\\timing` tells the time."""
+    r"""Summarize a statement's work in one line, or return "" if it used no shard (`\timing` shows the time)."""
     shards = len({shard for step in steps for shard in step.shards})
     nodes = len({step.node for step in steps})
     where = _count(shards, "shard") + (f" on {nodes} nodes" if nodes > 1 else "")
@@ -247,7 +247,7 @@ def _count(count: int, noun: str) -> str:
 
 
 def size(count: float) -> str:
-    """So many bytes, for people."""
+    """Format a byte count in human-readable units."""
     if count < 1000:
         return f"{count:,.0f} bytes"
     for unit in ("kB", "MB", "GB"):

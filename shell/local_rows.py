@@ -1,6 +1,6 @@
-"""Files of this machine, read by a small database of their own: for one on a server, which cannot see them.
+"""This module reads local files with a scratch database, on behalf of a server that cannot see them.
 
-Promises: a file is read, refused and spoken of as by COPY in a database here.
+Parsing, errors and notices are the same as for COPY in an embedded database.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ _ROWS_AT_ONCE = 2048
 
 
 class LocalFile:
-    """A file, with the options of a COPY … FROM. notices: what there was to tell when it was read."""
+    """A `LocalFile` is a file with its COPY FROM options. `notices` collects the notices from reading it."""
 
     def __init__(self, path: str, options: str = "") -> None:
         self._path = quote_string(path)
@@ -25,9 +25,10 @@ class LocalFile:
         self.notices: list[Notice] = []
 
     def columns(self, skip: int | None = None) -> list[Column]:
-        """Return the names and types that are found in it. Raises errors.Error.
+        """Return the column names and types detected in the file. Raises errors.Error.
 
-        skip: for a CSV file, the number of lines above its header; None to go by the end of its name.
+        `skip` is the number of lines before the header of a CSV file. With None, the file's extension selects the
+        format.
         """
         title = f", skip = {skip}, header = true" if skip else ""
         source = self._path if skip is None else f"read_csv({self._path}, skip_blank_lines = true{title})"
@@ -35,11 +36,11 @@ class LocalFile:
             return list(session.execute(f"FROM {source} LIMIT 0").columns)
 
     def rows(self, columns: Sequence[Column], batch_rows: int) -> Iterator[list[Row]]:
-        """Its rows, batch by batch, with these columns. Raises errors.Error."""
+        """Yield the file's rows in batches, parsed as `columns`. Raises errors.Error."""
         return self._read(columns, "*", batch_rows)
 
     def texts(self, columns: Sequence[Column], batch_characters: int) -> Iterator[list[str]]:
-        """As `rows`, but each row is a JSON array of its values' texts, and a batch has about so many characters."""
+        """Yield batches of about `batch_characters` characters, with each row as a JSON array of strings."""
         texts = ", ".join(f"CAST({quote_identifier(column.name)} AS VARCHAR)" for column in columns)
         batch: list[str] = []
         size = 0

@@ -1,4 +1,4 @@
-"""Errors as text for a person: code, message, the place in the statement, what to do."""
+"""This module formats errors and notices for users, with SQLSTATE, message, position and hint."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ _WHAT_IT_IS = regex(r"ERROR|^(?:NOTICE|WARNING)|(?<=: )[0-9A-Z]{5}(?=: )")
 _PARTS_OF_LINES = regex(r"(?:[^\r\n\t]|\r(?!\n))+")
 
 _LINE_COLUMNS = 80
-"""A line is cut around the place of an error to this width: where a terminal breaks it, the caret marks nothing."""
+"""The line with an error is trimmed to this width, because the caret would be misplaced if it wrapped."""
 
 
 def describe(error: Error, statement: str = "", place: str = "") -> str:
-    """`error` in a few lines, without colour.
+    """Format `error` in a few lines, without color.
 
-    statement: the text it is about, in which its position counts. place: such as `load.sql:12:8`, or nothing.
+    `statement` is the text that its position refers to. `place` is an optional location such as `load.sql:12:8`.
     """
     lines = [f"{place or 'ERROR'}{': ' if place else ' '}{error.sqlstate}: {error.message}"]
     if error.position is not None and "\nLINE " not in error.message:
@@ -31,18 +31,18 @@ def describe(error: Error, statement: str = "", place: str = "") -> str:
 
 
 def describe_notice(notice: Notice) -> str:
-    """`notice` in a few lines, without colour."""
+    """Format `notice` in a few lines, without color."""
     return visible("\n".join([f"{notice.severity}: {notice.message}", *_more(notice)]))
 
 
 def _more(told: Error | Notice) -> list[str]:
-    """What stands below the first lines."""
+    """Return the DETAIL and HINT lines."""
     detail = [f"DETAIL: {told.detail}"] if told.detail else []
     return [*detail, f"HINT: {told.hint}"] if told.hint else detail
 
 
 def visible(text: str) -> str:
-    """Lines of text in which control characters, such as those that a terminal would obey, are made visible."""
+    """Escape the control characters that a terminal would interpret, except line breaks and tabs."""
     if text.isprintable():
         return text
     from .formats.cells import show_controls
@@ -51,7 +51,7 @@ def visible(text: str) -> str:
 
 
 def describe_os_error(error: Exception) -> str:
-    """What went wrong, in the words of the operating system: `/x/y: No such file or directory`."""
+    """Describe an error in the operating system's wording, such as `/x/y: No such file or directory`."""
     if not isinstance(error, OSError) or error.errno is None:
         return str(error)
     reason = os.strerror(error.errno)
@@ -59,7 +59,7 @@ def describe_os_error(error: Exception) -> str:
 
 
 def _pointer(statement: str, position: int) -> list[str]:
-    """The line of `statement` that holds the character `position` (from 1), and a caret under that character."""
+    """Return the line of `statement` with the one-based `position`, and a line with a caret under it."""
     from .formats.cells import cut, display_width, show_controls
 
     offset = position - 1
@@ -84,7 +84,7 @@ def _pointer(statement: str, position: int) -> list[str]:
 
 
 def choose_colour(when: str) -> None:
-    """Have this process, and what it starts, use colours `always`, `never`, or as `auto` says: as `wants_colour`."""
+    """Set the color mode of this process and its children: `always`, `never` or `auto` (see `wants_colour`)."""
     if when == "always":
         os.environ.pop("NO_COLOR", None)
         os.environ["FORCE_COLOR"] = "1"
@@ -93,21 +93,21 @@ def choose_colour(when: str) -> None:
 
 
 def wants_colour(stream: TextIO) -> bool:
-    """Whether escape codes are welcome on `stream`: a terminal that knows them, and no NO_COLOR; or FORCE_COLOR."""
+    """Return whether to color `stream`: NO_COLOR is unset, and FORCE_COLOR is set or it is a capable terminal."""
     if os.environ.get("FORCE_COLOR") and not os.environ.get("NO_COLOR"):
         return True
     return stream.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM", "dumb") != "dumb"
 
 
 def coloured(text: str, stream: TextIO, theme: Theme = THEMES["light"]) -> str:
-    """An error or a notice with what it is, or the SQLSTATE behind a place, in red where `stream` wants colour."""
+    """Highlight a message's severity, or the SQLSTATE after a location, if `stream` wants color."""
     if not wants_colour(stream):
         return text
     return _WHAT_IT_IS.sub(lambda found: theme.paint(theme.error, found[0]), text, count=1)
 
 
 def print_table(rows: Iterable[tuple[str, ...]]) -> None:
-    """Columns one below the other, two blanks between them."""
+    """Print rows in aligned columns, separated by two spaces."""
     rows = list(rows)
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
     for row in rows:

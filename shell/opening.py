@@ -1,4 +1,4 @@
-"""Opens what the shell is to work on: a database in this process, or a server."""
+"""This module opens the shell's database, either embedded or on a server."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 def open_database(
     place: Path | str | None, shards: int | None, settings: Settings
 ) -> tuple[Database | RemoteDatabase, Path | str | None]:
-    """The database, and its place as it may be shown. Raises Error, OSError."""
+    """Open a database, and return it with its location in a form fit for display. Raises Error, OSError."""
     if isinstance(place, str):
         from duckraft.proxy.client import connect_remote
 
@@ -43,9 +43,9 @@ def open_database(
 
 
 def _open_embedded(place: Path | None, shards: int | None) -> Database:
-    """Open a database of this process.
+    """Open an embedded database.
 
-    DuckDB starts in a thread while Python loads the engine. Neither needs the other, and they take about as long.
+    DuckDB starts in a thread while Python imports the engine. The two are independent and take about equally long.
     """
     from duckraft.engine.storage import duck
 

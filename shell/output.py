@@ -1,8 +1,7 @@
-"""Where the shell writes: rows to standard output, a file or a program; everything else to standard error.
+"""This module writes rows to standard output, a file or a program, and everything else to standard error.
 
-Promises: rows are written as they come, batch by batch, and flushed at the end of each result. A reader that went away
-shows as BrokenPipeError, which ends the program quietly (`cli.py`).
-Leaves to others: how rows look (`formats/`), what is longer than the terminal (`pager.py`).
+Rows are streamed in batches, and flushed at the end of each result. A closed pipe raises BrokenPipeError, which ends
+the program quietly (`cli.py`). `formats/` renders rows, and `pager.py` pages long output.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
 
 
 class Output:
-    """The two streams of one shell. `redirect` and `redirect_next` send rows elsewhere."""
+    """`Output` manages a shell's row and message streams. `redirect` and `redirect_next` send rows elsewhere."""
 
     def __init__(self, settings: Settings, interactive: bool = False) -> None:
         self.settings = settings
@@ -39,7 +38,7 @@ class Output:
         self._kept: Destination | None = None
         self._next: Destination | None = None
         self.before_text: Callable[[], None] = _nothing
-        """Called before anything is written to the terminal."""
+        """This callback runs before anything is written to the terminal."""
 
     @property
     def _destination(self) -> Destination | None:
@@ -47,24 +46,24 @@ class Output:
 
     @property
     def rows_stream(self) -> TextIO:
-        """Where rows go now."""
+        """Return the stream to which rows currently go."""
         destination = self._destination
         return sys.stdout if destination is None else destination.stream
 
     def redirect(self, target: str | None) -> None:
-        """Send rows elsewhere, see Destination; None: to standard output again. Raises OSError."""
+        """Send all rows to the `Destination` for `target`, or to standard output if None. Raises OSError."""
         self.close()
         if target is not None:
             self._kept = Destination(target)
 
     def redirect_next(self, target: str) -> None:
-        """Send the rows of the next result elsewhere, see Destination. Raises OSError."""
+        """Send only the next result to the `Destination` for `target`. Raises OSError."""
         self.end_next()
         self._next = Destination(target)
 
     @contextmanager
     def as_one_result(self) -> Iterator[None]:
-        """All that is printed inside counts as one result: it goes where the next one was sent. Raises OSError."""
+        """Treat all output of the block as one result for `redirect_next`. Raises OSError."""
         kept, following, self._next = self._kept, self._next, None
         self._kept = following or kept
         try:
@@ -75,26 +74,26 @@ class Output:
                 following.close()
 
     def end_next(self) -> None:
-        """The next result goes where all go. Raises OSError if the last rows cannot be written."""
+        """End the redirection of `redirect_next`. Raises OSError if the last rows cannot be written."""
         destination, self._next = self._next, None
         if destination is not None:
             destination.close()
 
     def close(self) -> None:
-        """Finish what rows went to. Raises OSError if the last rows cannot be written."""
+        """Close all redirections. Raises OSError if the last rows cannot be written."""
         self.end_next()
         destination, self._kept = self._kept, None
         if destination is not None:
             destination.close()
 
     def wants_arrow(self) -> WantsArrow:
-        """Whether the rows of the next query shall come as Arrow, for its session."""
+        """Return the `arrow` argument for the next query, which decides whether its rows come as Arrow."""
         text_format = FORMATS.get(self._format_name)
         expects_many = self._destination is not None or _is_file(sys.stdout)
         return wants_arrow(expects_many, text_format is not None and text_format.takes_json)
 
     def result(self, result: Result, go_on: Callable[[], None]) -> None:
-        """Print the rows of a result. go_on: called before each batch; it raises if no more are wanted."""
+        """Print the rows of a result. `go_on` is called before each batch, and raises to cancel."""
         try:
             if self._format_name in BINARY_FORMATS:
                 self._write_file(self._format_name, result, go_on)
@@ -169,23 +168,23 @@ class Output:
 
     @property
     def _format_name(self) -> str:
-        """The format that was chosen; else the one that the file's name means."""
+        """Return the selected format. For the default `table`, the output file's extension takes precedence."""
         name, destination = self.settings.effective_format, self._destination
         return name if destination is None or name != "table" else BY_SUFFIX.get(destination.suffix, name)
 
     def _theme(self) -> Theme:
-        """The colours for rows."""
+        """Return the color theme for rows."""
         return THEMES[self.settings.theme] if wants_colour(self.rows_stream) else MONO
 
     def _write(self, pieces: Iterable[str]) -> bool:
-        """Write text where rows go, through a pager if it is longer than the terminal and somebody is there.
+        """Write text to the row stream, through a pager if it overflows an interactive terminal.
 
-        Returns whether all of it was wanted.
+        Return False if the user quit the pager early.
         """
         stream, size, settings = self.rows_stream, _terminal_size(self.rows_stream), self.settings
         if size is not None:
             pieces = self._announced(pieces)
-        # Pagers write files and run programs, if they are told to.
+        # Safe mode has no pager, because pagers can write files and run programs.
         if self.interactive and size is not None and settings.pager != "off" and not settings.safe:
             from .pager import pager_command, write_paged
 
@@ -198,7 +197,7 @@ class Output:
         return True
 
     def _write_at_once(self, pieces: Iterable[str]) -> bool:
-        """As `_write`, but no piece waits for the next: neither in a buffer nor for a pager."""
+        """Write and flush each piece immediately, without a pager."""
         for piece in self._announced(pieces):
             self.rows_stream.write(piece)
             self.rows_stream.flush()
@@ -210,7 +209,7 @@ class Output:
             yield piece
 
     def _screen(self) -> Screen | None:
-        """What a table has to fit into, if rows go to a terminal."""
+        """Return the size that a table must fit, or None if rows do not go to a terminal."""
         size = _terminal_size(self.rows_stream)
         if size is None:
             return None
@@ -220,7 +219,7 @@ class Output:
         return Screen(size.columns, rows, expands=self.settings.expanded is None)
 
     def plan(self, values: dict[str, Any]) -> bool:
-        """Draw the plan of an EXPLAIN as a tree. False, and nothing, where rows do not go to a terminal as a table."""
+        """Draw an EXPLAIN plan as a tree if rows go to a terminal as a table. Return whether it was drawn."""
         if _terminal_size(self.rows_stream) is None or self.settings.effective_format != "table":
             return False
         from .plan_tree import render
@@ -229,7 +228,7 @@ class Output:
         return True
 
     def drawing(self, draw: Callable[[int, int, bool], str]) -> None:
-        """Print a drawing where rows go. draw: is given how many columns and lines fit, and whether it has colours."""
+        """Print a drawing to the row stream. `draw` receives the width, the height and whether to use color."""
         columns, lines = _terminal_size(self.rows_stream) or _USUAL_SIZE
         try:
             self._write([draw(columns, max(lines - _LINES_AROUND_DRAWING, 4), self._theme() is not MONO)])
@@ -238,22 +237,22 @@ class Output:
 
     @property
     def columns(self) -> int | None:
-        """How wide the terminal is that rows go to, if they go to one."""
+        """Return the width of the terminal, or None if rows do not go to one."""
         size = _terminal_size(self.rows_stream)
         return None if size is None else size.columns
 
     @property
     def shows_progress(self) -> bool:
-        """Whether somebody looks who may like to see what a long statement does."""
+        """Return whether to show the progress of long statements, which requires a terminal."""
         return not self.settings.quiet and sys.stderr.isatty() and os.environ.get("TERM", "dumb") != "dumb"
 
     def text(self, text: str) -> None:
-        """Print text that a command was asked for, where rows go."""
+        """Print a command's text output to the row stream."""
         shown = visible(text) if self.rows_stream.isatty() else text
         self._write([shown + "\n"])
 
     def notice(self, text: str) -> None:
-        """Tell something that is not data."""
+        """Print an informational message to standard error."""
         self._say(visible(text))
 
     def _say(self, text: str) -> None:
@@ -262,15 +261,15 @@ class Output:
         sys.stderr.flush()
 
     def error(self, error: Error, statement: str = "", place: str = "") -> None:
-        """Tell an error about `statement`."""
+        """Print an error about `statement`."""
         self._tell(describe(error, statement, place))
 
     def warn(self, notice: Notice) -> None:
-        """Tell what a statement that has succeeded has to say."""
+        """Print a notice or warning from the database."""
         self._tell(describe_notice(notice))
 
     def problem(self, message: str, place: str = "") -> None:
-        """Tell something that went wrong outside the database: a file, a command."""
+        """Print an error from outside the database, such as a file or command error."""
         message = visible(message)
         self._tell(f"{place}: ERROR: {message}" if place else f"ERROR: {message}")
 
@@ -279,19 +278,19 @@ class Output:
 
 
 def _nothing() -> None:
-    """Nobody wants to know."""
+    """Do nothing. This is the default `before_text` callback."""
 
 
 _LINES_AROUND_ROWS = 9
-"""Of a table that fits: its frame and header, the mark of rows left out, the count, and the prompt before and after."""
+"""These lines are reserved for a table's frame, header, omission marker and row count, and for two prompts."""
 
 _LINES_AROUND_DRAWING = 4
-"""The statement and the prompt."""
+"""These lines are reserved for the statement and the prompt."""
 _USUAL_SIZE = (80, 24)
 
 
 def _is_file(stream: TextIO) -> bool:
-    """Whether a stream was sent into a file, as by `> rows.csv`."""
+    """Return whether a stream is redirected to a regular file, as by `> rows.csv`."""
     try:
         return stat.S_ISREG(os.fstat(stream.fileno()).st_mode)
     except OSError:
@@ -299,7 +298,7 @@ def _is_file(stream: TextIO) -> bool:
 
 
 def _terminal_size(stream: TextIO) -> os.terminal_size | None:
-    """The size of the terminal behind `stream`, if there is one."""
+    """Return the size of the stream's terminal, or None if it is not a terminal."""
     if not stream.isatty():
         return None
     try:

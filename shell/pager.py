@@ -1,7 +1,7 @@
-"""Text that is longer than the terminal goes through a pager: `PSQL_PAGER`, else `PAGER`, else `less`.
+"""This module sends text that overflows the terminal to a pager: `PSQL_PAGER`, else `PAGER`, else `less`.
 
-Promises: what fits is printed as it is. Rows are asked for as the pager takes them, and no more of them once it has
-ended. Without a pager, or if its variable is empty, the text is printed.
+Text is printed directly if it fits, if there is no pager, or if the variable is empty. Rows are fetched as the pager
+consumes them, and fetching stops when it exits.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from .formats.cells import display_width
 
 _COLOUR = re.compile(r"\x1b\[[\d;]*m")
 _OPTIONS_OF_LESS = "RSX"
-"""Colours as colours, long lines cut and not folded, and the last page stays when it ends."""
+"""These options pass colors through, cut long lines rather than wrap them, and leave the last page on screen."""
 
 
 def pager_command() -> str:
-    """The command line of the pager; empty if there is none."""
+    """Return the pager's command line, or an empty string if there is none."""
     for name in ("PSQL_PAGER", "PAGER"):
         if name in os.environ:
             return os.environ[name].strip()
@@ -33,9 +33,9 @@ def pager_command() -> str:
 def write_paged(
     pieces: Iterable[str], stream: TextIO, size: os.terminal_size, command: str, always: bool
 ) -> bool:
-    """Print the text that the pieces make: on `stream`, or by the pager if it does not fit, or if that is wanted.
+    """Print `pieces` of whole lines to `stream`, or through the pager if they do not fit or `always` is set.
 
-    pieces: of whole lines. Returns whether all of them were wanted.
+    Return False if the user quit the pager early.
     """
     rest = iter(pieces)
     kept: list[str] = []
@@ -52,7 +52,7 @@ def write_paged(
         for piece in chain(kept, rest):
             pager.stdin.write(piece)
         return True
-    except BrokenPipeError:  # The user has seen enough.
+    except BrokenPipeError:  # The user quit the pager.
         return False
     finally:
         with suppress(BrokenPipeError):
@@ -61,7 +61,7 @@ def write_paged(
 
 
 def _fits(pieces: Iterator[str], kept: list[str], size: os.terminal_size) -> bool:
-    """Whether all pieces fit on the screen, with the next prompt. Those that were looked at are in `kept`."""
+    """Return whether all pieces and the next prompt fit on screen. Consumed pieces are appended to `kept`."""
     lines = 1
     for piece in pieces:
         kept.append(piece)
@@ -74,5 +74,5 @@ def _fits(pieces: Iterator[str], kept: list[str], size: os.terminal_size) -> boo
 
 
 def _folds(line: str, columns: int) -> int:
-    """How many further lines of the terminal a line takes."""
+    """Return how many extra terminal lines a line takes when it wraps."""
     return max(display_width(_COLOUR.sub("", line)) - 1, 0) // max(columns, 1)

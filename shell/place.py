@@ -1,4 +1,4 @@
-"""What a word of the user says about where a database is."""
+"""This module interprets the argument that gives a database's location."""
 
 from __future__ import annotations
 
@@ -8,14 +8,14 @@ _SERVICE = "service="
 
 
 def place_of(word: str) -> Path | str | None:
-    """The directory of a database, or the URL of its server; None for one in memory. Raises Error.
+    """Return the database's directory or server URL, or None for an in-memory database. Raises Error.
 
-    `service=NAME` is a server that the configuration file has a short name for.
+    `service=NAME` refers to a server defined in the configuration file.
     """
     if word.startswith(_SERVICE):
         from .configuration.file import service_url
 
         return service_url(word.removeprefix(_SERVICE))
     if "://" in word:
-        return word  # Also of a kind that nobody knows: that is to be refused, and no name of a directory.
+        return word  # An unknown scheme must be rejected later, not taken for a directory name.
     return None if word == ":memory:" else Path(word).expanduser()

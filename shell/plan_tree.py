@@ -1,7 +1,7 @@
-"""A plan drawn as a tree in a terminal, from the values of EXPLAIN (docs/explain.md).
+"""This module draws the structured output of EXPLAIN (docs/explain.md) as a tree in a terminal.
 
-Promises: says what the text of EXPLAIN says; long SQL is wrapped inside its branch. What each shard did is a table.
-Leaves to others: whether there is a terminal, and whether it wants colour (`output.py`).
+The tree has the same content as the text output. Long SQL wraps within its branch, and per-shard statistics form a
+table. `output.py` detects the terminal and its color support.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _BAR_CHARS = 12
 
 
 def render(values: Values, width_chars: int, colour: bool) -> str:
-    """The tree as text for a terminal of this width, with escape codes if it wants colour."""
+    """Render a plan as a tree for a terminal of this width, with escape codes if `colour` is set."""
     from io import StringIO
 
     from rich.console import Console
@@ -46,7 +46,7 @@ def render(values: Values, width_chars: int, colour: bool) -> str:
 
 
 def _visible(value: Any) -> Any:
-    """A value of the plan with all texts in it as a terminal may get them."""
+    """Return a plan value with the control characters in all its strings escaped."""
     match value:
         case str():
             return visible(value)
@@ -116,7 +116,7 @@ def _add_fragment(tree: Tree, fragment: Values, title: str) -> None:
 
 
 def _shard_table(shards: list[Values]) -> RenderableType:
-    """What each shard did, with a bar for its work: the longest is that of the shard which the others wait for."""
+    """Return a table of per-shard statistics, with bars for work time that reveal the slowest shard."""
     from rich.table import Table
 
     heads = {"rows": "rows", "bytes": "bytes", "rows_scanned": "rows scanned", "work_ms": "ms of work"}

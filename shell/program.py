@@ -1,4 +1,4 @@
-"""One run of the shell: opens the database, does the steps of the command line or the prompt, closes everything."""
+"""This module runs the shell: it opens the database, runs the scripts or the prompt, and closes everything."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def run_program(
 ) -> int:
     """Run the shell and return its exit code. Raises KeyboardInterrupt, SystemExit, BrokenPipeError.
 
-    place: the directory of a database, or the URL of a server; None for one in memory.
+    `place` is a database directory, a server URL, or None for an in-memory database.
     """
     interactive = not steps and sys.stdin.isatty()
     _write_utf8_to_pipes()
@@ -83,7 +83,7 @@ def _run(shell: Interpreter, steps: Sequence[Step], interactive: bool, single_tr
 
 
 def _run_startup_script(shell: Interpreter) -> None:
-    """Run the user's own script, if there is one; what goes wrong in it is told and does not matter. Raises Quit."""
+    """Run the user's startup script, if any. Errors in it are reported but not fatal. Raises Quit."""
     if not shell.settings.startup_script:
         return
     from .configuration.file import startup_script
@@ -109,7 +109,7 @@ def _close(shell: Interpreter) -> None:
 
 
 def _write_utf8_to_pipes() -> None:
-    """Rows are UTF-8 in files and pipes, whatever the locale says; a terminal keeps the encoding it asked for."""
+    """Write UTF-8 to files and pipes regardless of the locale. A terminal keeps its own encoding."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, TextIOWrapper) and not stream.isatty():
             stream.reconfigure(encoding="utf-8", newline="\n")

@@ -1,8 +1,8 @@
-"""What is lost with a connection, and a new one.
+"""This module reconnects to a server and reports the session state that was lost.
 
-A session has things that its database has not: an open transaction, settings, temporary tables, prepared statements.
-`Belongings` remembers their names as statements make them, so that a person can be told what is gone.
-Leaves to others: when that is (`interpreter.py`).
+An open transaction, settings, temporary tables and prepared statements all end with their session. `Belongings` records
+their names as statements create them, so that the user can be told what is gone. `interpreter.py` decides when to
+reconnect.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from duckraft.engine.parser.lexer import Lexeme, significant
 AnySession = TypeVar("AnySession")
 
 PATIENCE_S = 30.0
-"""For a server that is restarted, or a cluster that elects a primary."""
+"""Reconnection is retried for this long, to outlast a server restart or a failover."""
 
 _PAUSE_S = 0.2
 _HEAD_CHARS = 500
-"""The names that matter stand at the beginning of a statement."""
+"""Only this many characters of a statement are examined, since the relevant names come first."""
 _FILLING = frozenset({"OR", "REPLACE", "IF", "NOT", "EXISTS", "SESSION", "LOCAL"})
 _MORE_THAN_A_SESSION = frozenset({"GLOBAL", "CLUSTER", "TRANSACTION", "VARIABLE", "CONSTRAINTS"})
 
 
 class Belongings:
-    """What one session has of its own, by kind."""
+    """`Belongings` tracks the names of a session's settings, temporary tables and prepared statements."""
 
     def __init__(self) -> None:
         self._settings: dict[str, None] = {}
@@ -35,7 +35,7 @@ class Belongings:
         self._prepared: dict[str, None] = {}
 
     def note(self, sql: str) -> None:
-        """Take note of a statement that was done."""
+        """Record the effect of a successful statement."""
         lexemes = [one for one in significant(sql[:_HEAD_CHARS]) if one.upper not in _FILLING]
         words = [one.upper for one in lexemes[:4]]
         match words:
@@ -55,9 +55,9 @@ class Belongings:
                 self._prepared.pop(lexemes[-1].identifier, None)
 
     def lose(self, transaction_state: str) -> str:
-        """Forget everything, and say in a sentence what is gone; an empty string if nothing is.
+        """Clear the records, and return a sentence that lists what was lost, or an empty string.
 
-        transaction_state: of the session that was lost.
+        `transaction_state` is the state of the lost session.
         """
         gone = ["the open transaction"] if transaction_state != "none" else []
         for kind, names in (
@@ -74,7 +74,7 @@ class Belongings:
 def open_again(
     open_session: Callable[[], AnySession], patience_s: float, say: Callable[[str], None]
 ) -> AnySession:
-    """A new session, as soon as a server gives one. Raises the last OperationalError after `patience_s`."""
+    """Retry until a session opens, and return it. Raises the last OperationalError after `patience_s`."""
     end = time.monotonic() + patience_s
     has_told = False
     while True:
@@ -90,7 +90,7 @@ def open_again(
 
 
 def _name(lexemes: Sequence[Lexeme]) -> str:
-    """The last part of the name that stands there."""
+    """Return the last part of the qualified name at the start of `lexemes`."""
     index = 0
     while len(lexemes) > index + 2 and lexemes[index + 1].text == ".":
         index += 2

@@ -1,6 +1,6 @@
-"""`duckraft restore`: a database or cluster as of some moment, out of its archive and into a new directory.
+"""This module implements `duckraft restore`: point-in-time recovery from an archive into a new directory.
 
-Leaves to others: restoring (`duckraft.engine.restore`), founding a cluster with it (`cluster/`).
+`duckraft.engine.restore` performs the restore, and `cluster/` bootstraps a cluster from the result.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ def restore_command(
         raise click.UsageError("Specify --to or --before, not both.")
     if follow and (lists or to is not None or before is not None):
         raise click.UsageError("--follow cannot be combined with --list, --to or --before.")
-    from duckraft.engine.restore import restore  # Late, since it takes long.
+    from duckraft.engine.restore import restore  # Imported lazily: it is slow to load.
 
     began_s = time.monotonic()
     try:
@@ -134,6 +134,6 @@ def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
         ("Run as a local cluster:", f"duckraft cluster up --nodes 3 --from {place}"),
         ("Run as the first node of a cluster:", f"duckraft start --name n1 --data DIR --from {place}"),
     ]
-    if not done.groups:  # These need a cluster, though it be of one node.
+    if not done.groups:  # Replication groups need a cluster, even if it has only one node.
         ways.insert(0, ("Run as a single server:", f"duckraft serve {shlex.quote(str(home_in(done.path)))}"))
     print_table(ways)

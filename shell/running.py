@@ -1,7 +1,7 @@
-"""How the process runs: Ctrl-C and termination reach something long at once, and no garbage is sought in a start.
+"""This module makes long operations respond to signals promptly, and suspends garbage collection at startup.
 
-A statement runs in a thread of its own while the main thread does nothing but wait: Python delivers signals to the main
-thread only, and not while that is inside the database.
+A statement runs in its own thread while the main thread only waits, because Python delivers signals only to the main
+thread, and not while that is inside the database.
 """
 
 from __future__ import annotations
@@ -19,10 +19,10 @@ _LOOK_FOR_SIGNALS_S = 0.05
 
 
 def _signals() -> list[signal.Signals]:
-    """What ends or cancels something here.
+    """Return the signals that cancel a statement or end the shell.
 
-    A hangup that whoever started this ignores, as nohup does, is left ignored. Ctrl-C is not: shells ignore it in what
-    their scripts run in the background, where a SIGINT is sent on purpose.
+    SIGHUP stays ignored if the parent ignores it, as nohup does. SIGINT does not: shells ignore it in a script's
+    background jobs, where any SIGINT is sent on purpose.
     """
     numbers = [signal.SIGINT, signal.SIGTERM]
     return numbers if signal.getsignal(signal.SIGHUP) is signal.SIG_IGN else [*numbers, signal.SIGHUP]
@@ -31,11 +31,11 @@ def _signals() -> list[signal.Signals]:
 def run_cancellable(
     work: Callable[[], None], cancel: Callable[[], None], meanwhile: Callable[[], None] = lambda: None
 ) -> None:
-    """Do `work` to its end and raise what it raises.
+    """Run `work` to completion, propagating its exception.
 
-    On Ctrl-C or termination call `cancel`, wait for the work to stop, and raise KeyboardInterrupt or SystemExit
-    (128 + signal). `cancel` is called again until then, since it has no effect while the work is between two steps.
-    meanwhile: called now and then, by the main thread while it waits.
+    On Ctrl-C or termination, call `cancel`, wait for the work to stop, and raise KeyboardInterrupt or SystemExit (128 +
+    signal). `cancel` is called repeatedly, since it has no effect while the work is between two steps. The main thread
+    calls `meanwhile` periodically while it waits.
     """
     if threading.current_thread() is not threading.main_thread():
         work()
@@ -47,12 +47,12 @@ def run_cancellable(
     def body() -> None:
         try:
             work()
-        except BaseException as error:  # handed over to the caller, whatever it is
+        except BaseException as error:  # The calling thread re-raises it.
             failure.append(error)
         finally:
             finished.set()
 
-    # An exception raised by a handler could strike between two steps of starting the thread, and lose it.
+    # The handlers must not raise, because an exception while the thread is starting would orphan it.
     previous = [
         (number, signal.signal(number, lambda number, _: caught.append(number))) for number in _signals()
     ]
@@ -65,7 +65,7 @@ def run_cancellable(
                 meanwhile()
         thread.join()
     finally:
-        # SIGINT comes last: a KeyboardInterrupt that strikes here leaves nothing undone.
+        # SIGINT is restored last, so that a KeyboardInterrupt cannot skip the other handlers.
         for number, handler in reversed(previous):
             signal.signal(number, handler)
     if caught:
@@ -76,7 +76,7 @@ def run_cancellable(
 
 @contextmanager
 def orderly_termination() -> Iterator[None]:
-    """Inside it Ctrl-C raises KeyboardInterrupt, and termination SystemExit (128 + signal): files are closed then."""
+    """Turn Ctrl-C into KeyboardInterrupt and termination into SystemExit (128 + signal), so cleanup runs."""
 
     def leave(number: int, _: FrameType | None) -> None:
         raise SystemExit(128 + number)
@@ -97,7 +97,7 @@ def orderly_termination() -> Iterator[None]:
 
 @contextmanager
 def no_garbage_collection() -> Iterator[None]:
-    """For what loads modules: their objects stay, and to look for garbage among them takes a tenth of that time."""
+    """Suspend garbage collection during imports, whose objects are permanent. It would cost a tenth of the time."""
     gc.disable()
     try:
         yield

@@ -1,10 +1,10 @@
-"""Text cut into what the shell does one after the other: SQL statements, and commands that begin with `\\` or `.`.
+r"""This module splits shell input into SQL statements and commands that begin with `\` or `.`.
 
-Promises: outside of quotes and comments a `\\` begins a command, which goes to the end of the line; so does a `.` with
-a letter at the beginning of a line, unless a statement is unfinished there. A statement that a command stands in comes
-in parts. A text may arrive piece by piece; each item comes as soon as its line is complete. Places count from the start
-of the source.
-Leaves to others: doing it (`interpreter.py`).
+Outside quotes and comments, `\` begins a command, which extends to the end of the line. So does a `.` and a letter at
+the start of a line, unless a statement is unfinished. A statement that a command interrupts is returned in parts.
+
+Input may arrive in pieces, and each item is returned as soon as its line is complete. Locations are relative to the
+start of the source. `interpreter.py` executes the items.
 """
 
 from __future__ import annotations
@@ -19,19 +19,22 @@ from duckraft.engine.parser.lexer import Kind, Lexeme, read_lexemes
 _PLAIN = re.compile(
     r"""(?>[ \t\n\r0-9(),=*+<>%:!?|&~^@\#\[\]{}.]+|-(?!-)|/(?!\*)|[A-Za-z_][A-Za-z0-9_]*+(?![^\0-\#%&(-\x7f]))++"""
 )
-"""What neither ends a statement nor begins a quote, a comment or a command. A word before a quote may belong to it."""
+"""This matches text that neither ends a statement nor begins a quote, comment or command.
+
+It excludes a word before a quote, which may be a string prefix.
+"""
 
 _COMMAND_LINE = re.compile(r"""(?>'[^'\n]*'|"[^"\n]*"|[^\r\n])*+""")
-"""A command up to the end of its line. A carriage return may stand in its quotes."""
+"""This matches a command up to the end of its line. Quoted text may contain a carriage return."""
 _DOT_COMMAND = re.compile(r"\.[a-z]")
 _CONDITION = re.compile(r"\\(if|endif)\b")
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """An SQL statement without its semicolon; if it is not finished, a command stands behind this part of it.
+    """A `Statement` is SQL without its semicolon. If `finished` is False, a command follows this part of it.
 
-    line, column: of its first character in the source, from 1.
+    `line` and `column` are the one-based source location of its first character.
     """
 
     text: str
@@ -40,7 +43,7 @@ class Statement:
     finished: bool = True
 
     def place(self, position: int) -> tuple[int, int]:
-        """Line and column in the source of the character `position` (from 1) of the text."""
+        """Return the source line and column of the one-based `position` in the text."""
         before = self.text[: position - 1]
         line_start = before.rfind("\n") + 1
         column = len(before) - line_start + 1
@@ -48,11 +51,11 @@ class Statement:
 
     @property
     def end(self) -> tuple[int, int]:
-        """The place behind its last character."""
+        """Return the source location after the last character."""
         return self.place(len(self.text) + 1)
 
     def continued(self, rest: Statement) -> Statement:
-        """This part and a later one together, with blanks for what stood between them, so that places stay right."""
+        """Join this part with a later one, filling the gap with whitespace to keep locations correct."""
         line, column = self.end
         lines = rest.line - line
         gap = "\n" * lines + " " * (rest.column - 1) if lines > 0 else " " * max(1, rest.column - column)
@@ -61,7 +64,7 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class CommandLine:
-    """Commands of the shell: a line from its first `\\` or `.` on. line, column: of that, as in Statement."""
+    r"""A `CommandLine` is a line of shell commands from its first `\` or `.`, with its one-based location."""
 
     text: str
     line: int
@@ -72,14 +75,14 @@ Item = Statement | CommandLine
 
 
 class Reader:
-    """Cuts a text that arrives in pieces."""
+    """A `Reader` splits incrementally arriving text into items."""
 
     def __init__(self) -> None:
         self._text = ""
-        """What is not done with: at most a statement that is unfinished, and a line."""
+        """This is the unconsumed input: at most an unfinished statement and a line."""
         self._read_to = 0
         self._statement: int | None = None
-        """Where the statement that is unfinished begins."""
+        """This is the start offset of the unfinished statement, if any."""
         self._statement_end = 0
         self._line = 1
         self._column = 1
@@ -87,11 +90,11 @@ class Reader:
 
     @property
     def is_between_statements(self) -> bool:
-        """Whether nothing is unfinished, but perhaps a last line that lacks its line break."""
+        """Return whether no unfinished statement or unread text is pending."""
         return self._statement is None and not self._text[self._read_to :].strip()
 
     def read(self, piece: str, at_end: bool = False) -> Iterator[Item]:
-        """The items that are finished with this piece. at_end: nothing follows it, so that its last one is finished."""
+        """Yield the items that `piece` completes. `at_end` marks the end of input, which completes the last item."""
         self._text += piece
         text = self._text if at_end else self._text[: self._text.rfind("\n") + 1]
         if self._read_to < len(text):
@@ -111,7 +114,7 @@ class Reader:
         position = self._read_to
         while True:
             if self._statement is not None and (plain := _PLAIN.match(text, position)) is not None:
-                # Most of a script is passed over so, several times as fast as by its lexemes.
+                # This skips most of a script, several times faster than the lexer would.
                 position = self._statement_end = plain.end()
             lexeme = next(read_lexemes(text, position), None)
             if lexeme is None:
@@ -148,13 +151,13 @@ class Reader:
         )
 
     def _cut(self, text: str, start: int, end: int) -> Statement:
-        """A part of the text, which ends the statement that was unfinished."""
+        """Return `text[start:end]` with its source location, and end the unfinished statement."""
         self._statement = None
         self._count(start)
         return Statement(text[start:end].rstrip(), self._line, self._column)
 
     def _count(self, offset: int) -> None:
-        """Bring line and column to this offset, which is never before the last one."""
+        """Advance the line and column counters to `offset`, which never decreases."""
         lines = self._text.count("\n", self._counted_to, offset)
         if lines:
             self._line += lines
@@ -165,12 +168,12 @@ class Reader:
 
 
 def parse(text: str) -> Iterator[Item]:
-    """The statements and commands of a whole text, one after the other, so that the first runs at once."""
+    """Yield the statements and commands of a whole text lazily, so that the first can run at once."""
     return Reader().read(text, at_end=True)
 
 
 def parse_stream(pieces: Iterable[str]) -> Iterator[Item]:
-    """The items of a text that arrives piece by piece, each as soon as it is finished."""
+    """Yield the items of text that arrives in pieces, each as soon as it is complete."""
     reader = Reader()
     for piece in pieces:
         yield from reader.read(piece)
@@ -178,7 +181,7 @@ def parse_stream(pieces: Iterable[str]) -> Iterator[Item]:
 
 
 def is_complete(text: str) -> bool:
-    """Whether Enter should run `text`: every statement in it has its semicolon or a command, every \\if its \\endif."""
+    r"""Return whether Enter should run `text`: all statements are terminated, and every \if has its \endif."""
     reader = Reader()
     items = list(reader.read(text + "\n"))
     commands = " ".join(item.text for item in items if isinstance(item, CommandLine))

@@ -1,8 +1,7 @@
-"""`duckraft serve`: a database for the clients of the two wire protocols.
+"""This module implements `duckraft serve`, which serves a database through `duckraft.proxy.serving`.
 
-Promises: standard output says where it listens, one line for each listener, when it does; what was committed is there
-when it starts again, however it ended.
-Leaves to others: serving (`duckraft.proxy.serving`).
+It prints one line to standard output for each listener once that is ready. Committed data survives a restart, however
+the server ended.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class ServeOptions:
-    """What the command line says. path: of the database; None for an empty one in memory."""
+    """`ServeOptions` holds the command's options. A `path` of None means an empty in-memory database."""
 
     path: Path | None
     clients: ClientOptions
@@ -64,7 +63,7 @@ def run_server(options: ServeOptions) -> int:
 
 
 def announce(protocol: str, address: Address) -> None:
-    """Tell on standard output where clients can come: `postgres 127.0.0.1:5432`."""
+    """Print a listener's protocol and address to standard output, such as `postgres 127.0.0.1:5432`."""
     print(protocol, address, flush=True)
 
 

@@ -1,4 +1,4 @@
-"""What a user can choose in the shell: by an option of the command line, by a command, or not at all."""
+"""This module defines the shell's settings, which command-line options and shell commands change."""
 
 from __future__ import annotations
 
@@ -9,16 +9,20 @@ from duckraft.engine.lazy import dataclass
 
 @dataclass(slots=True)
 class Settings:
-    """The choices in force.
+    """`Settings` holds the shell's current settings.
 
-    insert_into: the table of `INSERT` statements, as SQL has it; None for what the file's name says. expanded:
-    print with the format `vertical` where `table` would be used; None for where that leaves out columns. null: text
-    for NULL; None for the format's own. separator: between the values of csv. formulas: see `formats/csv_text.py`.
-    pager: on, off or always. max_rows: that a table in a terminal shows; 0 for all, None for as many as fit. quiet:
-    no command tags and no greeting. stop_on_error: a script ends at its first error. read_only: sessions refuse
-    changes. safe: neither commands nor SQL use files and programs. variables: see `variables.py`. theme: of
-    `formats/theme.py`. startup_script: the interactive shell runs the user's own first. vi: lines are edited with
-    the keys of vi; None for what readline does.
+    - `insert_into` is the SQL table name for `INSERT` output. None derives it from the file name.
+    - `expanded` replaces the `table` format with `vertical`. None does so only if a table would omit columns.
+    - `null` is the text for NULL. None uses the format's default.
+    - `separator` and `formulas` apply to CSV; see `formats/csv_text.py`.
+    - `pager` is `on`, `off` or `always`.
+    - `max_rows` limits a table in a terminal. 0 shows all rows, and None as many as fit.
+    - `quiet` suppresses command tags and the welcome message.
+    - `stop_on_error` ends a script at its first error.
+    - `read_only` rejects writes, and `safe` keeps commands and SQL from using files and programs.
+    - `theme` names a theme of `formats/theme.py`, and `variables` is explained in `variables.py`.
+    - `startup_script` makes the interactive shell run the user's startup script.
+    - `vi` enables vi key bindings. None follows readline's configuration.
     """
 
     format: str = "table"
@@ -43,5 +47,5 @@ class Settings:
 
     @property
     def effective_format(self) -> str:
-        """The name of the format to print with."""
+        """Return the name of the format to print with."""
         return "vertical" if self.expanded and self.format == "table" else self.format

@@ -1,4 +1,4 @@
-"""What the interpreter is in the middle of: a text, a statement with a command in it, branches of `\\if`."""
+r"""This module holds the interpreter's state for one input: its unfinished statement and open `\if` blocks."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .script import Statement
 
 @dataclass(slots=True)
 class Branch:
-    """An `\\if` that is open. runs: what stands there now is done. settled: whatever comes up to `\\endif` is not."""
+    r"""A `Branch` is an open `\if`. `runs` means that the current branch runs, `settled` that no later one will."""
 
     runs: bool
     settled: bool
@@ -21,9 +21,10 @@ class Branch:
 
 @dataclass(slots=True)
 class Source:
-    """A text that is being run: a script, an option, what was typed.
+    """A `Source` is input that is being run: a script, a `-c` option or typed text.
 
-    name: for messages; empty at the prompt. folder: of the script. unfinished: a statement up to a command in it.
+    `name` appears in messages, and is empty at the prompt. `folder` is the script's directory. `unfinished` is the part
+    of a statement before a command.
     """
 
     name: str = ""
@@ -33,9 +34,9 @@ class Source:
 
     @property
     def skips(self) -> bool:
-        """Whether what comes is in a branch that is not run."""
+        """Return whether the current conditional branch is being skipped."""
         return bool(self.branches) and not self.branches[-1].runs
 
     def place(self, line: int, column: int) -> str:
-        """A place in it, for messages."""
+        """Format a location in this source for messages, or return an empty string at the prompt."""
         return f"{self.name}:{line}:{column}" if self.name else ""

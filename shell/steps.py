@@ -1,4 +1,4 @@
-"""What a command line asks to run: `-c`, `-f` and standard input, in order, perhaps as one transaction."""
+"""This module runs `-c`, `-f` and standard input in order, optionally as one transaction."""
 
 from __future__ import annotations
 
@@ -23,16 +23,16 @@ _PIECE_BYTES = 65_536
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One `-c` (text: the SQL) or one `-f` (text: the file's name, `-` for standard input)."""
+    """A `Step` is one `-c` or `-f`. `text` is the SQL or the file name, with `-` for standard input."""
 
     text: str
     is_file: bool
 
 
 def run_steps(shell: Interpreter, steps: Sequence[Step], single_transaction: bool) -> None:
-    """Do the steps in order, until one fails or leaves. What happened is in `shell.exit_code`.
+    """Run the steps in order until one fails or quits, and leave the outcome in `shell.exit_code`.
 
-    single_transaction: an error, or an exit code that the script gives, undoes everything.
+    With `single_transaction`, an error or a nonzero exit code from the script rolls everything back.
     """
     try:
         if single_transaction:
@@ -62,7 +62,7 @@ def _run_step(shell: Interpreter, step: Step) -> None:
 
 
 def _end_transaction(shell: Interpreter) -> None:
-    """Keep what was done if all went well."""
+    """Commit if the exit code is zero, and roll back otherwise."""
     try:
         shell.session.execute("ROLLBACK" if shell.exit_code else "COMMIT").close()
     except Error as error:
@@ -71,7 +71,7 @@ def _end_transaction(shell: Interpreter) -> None:
 
 
 def _standard_input() -> Iterator[str]:
-    """Standard input as text, each piece as soon as it is there. Raises CommandError if it is not UTF-8."""
+    """Yield text from standard input as soon as it arrives. Raises CommandError if it is not UTF-8."""
     decoder = codecs.getincrementaldecoder("utf-8-sig")()
     try:
         while piece := os.read(sys.stdin.fileno(), _PIECE_BYTES):

@@ -1,7 +1,8 @@
-"""Variables: `:x` is the value as it stands, `:'x'` a string, `:"x"` a name, `:{?x}` whether it is set.
+"""This module substitutes shell variables in SQL.
 
-Promises: nothing is replaced in quotes and comments, in casts (`a::int`), slices (`a[1:x]`), keys (`{a:x}`) and behind
-a name; what is not set stays as it is. Each character of the new text knows where it comes from, for errors.
+`:x` is the raw value, `:'x'` a string literal, `:"x"` an identifier, and `:{?x}` whether the variable is set. Nothing
+is replaced in quotes, comments, casts (`a::int`), slices (`a[1:x]`), keys (`{a:x}`) or directly after a name, and unset
+variables stay as they are. Positions in the result can be mapped back to the original text for errors.
 """
 
 from __future__ import annotations
@@ -16,19 +17,19 @@ from duckraft.engine.types import quote_identifier, quote_string
 from .settings import Settings
 
 USE = re.compile(r""":(?:\{\?(?P<whether>\w+)\}|'(?P<string>\w+)'|"(?P<name>\w+)"|(?P<plain>\w+))""")
-"""A variable that is used."""
+"""This matches a variable reference."""
 
 _OPENING, _CLOSING = ("(", "[", "{"), (")", "]", "}")
 
 
 SWITCHES = {"ON_ERROR_STOP": "stop_on_error", "ECHO": "echo", "QUIET": "quiet"}
-"""Variables that are settings of the shell, as in psql."""
+"""These variables control shell settings, as in psql."""
 
 _ON, _OFF = ("", "on", "true", "1", "yes", "all", "queries"), ("off", "false", "0", "no", "none", "errors")
 
 
 def set_variable(settings: Settings, name: str, value: str) -> None:
-    """Set a variable. Raises ValueError if it cannot be called so, or take this value."""
+    """Set a variable. Raises ValueError for an invalid name or value."""
     if not re.fullmatch(r"\w+", name):
         raise ValueError(f'invalid variable name "{name}"')
     if name == "AUTOCOMMIT" and value.lower() in _OFF:
@@ -42,15 +43,15 @@ def set_variable(settings: Settings, name: str, value: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Expanded:
-    """A text with its variables replaced. missing: those that are not set."""
+    """`Expanded` is text with its variables substituted. `missing` lists the unset variables that it uses."""
 
     text: str
     replaced: tuple[tuple[int, int, int], ...] = ()
-    """Of each value: where it begins and ends in the new text, and how much longer it is than what it replaces."""
+    """Each entry has a value's start and end in the new text, and how much longer it is than the reference."""
     missing: tuple[str, ...] = ()
 
     def origin(self, position: int) -> int:
-        """Where the character at `position` of the new text comes from. Both count from 1."""
+        """Map a one-based position in the expanded text to its position in the original text."""
         shift = 0
         for start, end, longer in self.replaced:
             if position - 1 < start:
@@ -62,7 +63,7 @@ class Expanded:
 
 
 def value_of(use: re.Match[str], variables: Mapping[str, str]) -> str | None:
-    """What stands for a variable where it is used so; None if it is not set."""
+    """Return the replacement for a variable reference, or None if the variable is not set."""
     kind = str(use.lastgroup)
     name = use[kind]
     if kind == "whether":
@@ -74,7 +75,7 @@ def value_of(use: re.Match[str], variables: Mapping[str, str]) -> str | None:
 
 
 def expand(text: str, variables: Mapping[str, str]) -> Expanded:
-    """A statement with its variables replaced."""
+    """Substitute the variables in a statement."""
     if ":" not in text:
         return Expanded(text)
     pieces: list[str] = []
@@ -96,14 +97,14 @@ def expand(text: str, variables: Mapping[str, str]) -> Expanded:
 
 
 def _uses(text: str) -> list[re.Match[str]]:
-    """The places of a statement where variables stand."""
+    """Return the variable references in a statement."""
     found: list[re.Match[str]] = []
     is_subscript: list[bool] = []
-    """For each bracket that is open: whether it follows a value, so that a colon in it makes a slice."""
+    """This records whether each open bracket is a subscript, in which a colon makes a slice."""
     before: Lexeme | None = None
     for lexeme in scan(text):
         if found and lexeme.start < found[-1].end():
-            before = lexeme  # A part of what was found.
+            before = lexeme  # This lexeme is part of the previous reference.
             continue
         follows_value = before is not None and before.end == lexeme.start and _is_value(before)
         if lexeme.kind is Kind.SYMBOL:
@@ -120,7 +121,7 @@ def _uses(text: str) -> list[re.Match[str]]:
 
 
 def _ends_with_one_colon(symbol: str) -> bool:
-    """Two are a cast; operators may stand before: `a=:x`, `:x:::type`."""
+    """Return whether a symbol ends in a colon that is not part of a `::` cast, as in `a=:x`."""
     return (len(symbol) - len(symbol.rstrip(":"))) % 2 == 1
 
 

@@ -1,10 +1,11 @@
-"""One client's statements by the PostgreSQL protocol: simple and extended queries, transactions, COPY.
+"""This module executes one PostgreSQL client's simple and extended queries, transactions and COPY.
 
-Promises: what the chapters on message flow say of Query, Parse, Bind, Describe, Execute, Close, Sync. Several
-statements in one Query, or between two Syncs, are one transaction, unless the client has begun one itself; a statement
-that cannot run in a transaction (a definition) commits what came before it.
-Leaves to others: sockets and log-in (`connection.py`), the bytes of messages (`writer.py`) and values (`values`),
-cursors and COPY (`statements`), the meaning of all other SQL (`engine/postgres/preparation.py`).
+Query, Parse, Bind, Describe, Execute, Close and Sync follow PostgreSQL's documented message flow. Several statements in
+one Query, or between two Syncs, form an implicit transaction unless the client has begun one. A statement that cannot
+run in a transaction commits the statements before it.
+
+Other modules handle sockets and authentication (`connection.py`), encoding (`writer.py`, `values`), cursors and COPY
+(`statements`), and all other SQL (`engine/postgres/preparation.py`).
 """
 
 from __future__ import annotations
@@ -55,7 +56,7 @@ log = logging.getLogger("duckraft.postgres")
 
 
 class Backend:
-    """Handles the messages of one client, in one thread at a time."""
+    """A `Backend` handles the messages of one client, in one thread at a time."""
 
     def __init__(
         self, link: Link, state: ClientState, counts: Listening, *, is_console: bool = False
@@ -67,12 +68,12 @@ class Backend:
         self._statements: dict[str, Prepared] = state.statements
         self._portals: dict[str, Portal] = {}
         self._implicit = False
-        """Whether the open transaction was begun here, not by the client."""
+        """This is True if the open transaction was begun by the backend rather than the client."""
         self.repeats = False
-        """Whether all that was done since somebody set this would be answered in the same way each time."""
+        """The connection sets this flag, and the backend clears it when a response is not safe to cache."""
 
     def handle(self, message: messages.Message) -> None:
-        """Do what a message asks for, and answer. Raises ConnectionLost."""
+        """Execute a message and send the response. Raises ConnectionLost."""
         try:
             _HANDLERS[type(message)](self, message)
         except ConnectionLost:
@@ -85,7 +86,7 @@ class Backend:
             self._failed(message, as_error(error))
 
     def try_cached(self, data: bytes) -> bytes | Task[None] | None:
-        """As `Speaking.answer_at_once`, for a series that has a cached plan."""
+        """Implement `Speaking.answer_at_once` for a series of messages that has a cached plan."""
         if (series := cached_series.find(data, self._state, self._portals)) is None:
             return None
         if (answer := series.try_answer()) is None:
@@ -113,14 +114,14 @@ class Backend:
 
     @property
     def status(self) -> bytes:
-        """What ReadyForQuery says: idle, in a transaction, in one that has failed."""
+        """Return the transaction status for ReadyForQuery: idle, in a transaction, or failed."""
         transaction = self._state.transaction
         if transaction is None or self._implicit:
             return b"I"
         return b"T" if transaction.state is State.ACTIVE else b"E"
 
     def close(self) -> None:
-        """The client is gone."""
+        """Release the portals and session state of a disconnected client."""
         self._close_portals()
         self._state.close()
 
@@ -157,7 +158,7 @@ class Backend:
         self._complete(tag(result, count))
 
     def _send_rows(self, rows: RowStream, limit: int = 0) -> int:
-        """Send rows as they come, up to `limit` of them (0: all). Returns how many."""
+        """Stream up to `limit` rows (0 means all), and return how many were sent."""
         count = 0
         for data, more in rows.pieces(limit):
             self._link.send(data)
@@ -218,7 +219,7 @@ class Backend:
         if portal.shape is None and not is_silent(prepared):
             columns = self._preparer.known_columns(prepared)
             if columns is None:
-                # Running it is the only way to know, and exact; what changes something is never run here.
+                # Only running the statement reveals its columns. Writes are never run here.
                 self._enter(prepared, alone=self._is_alone(message.name))
                 portal.result = self._start(prepared, portal.values)
                 columns = portal.result.columns
@@ -278,7 +279,7 @@ class Backend:
         self._settle()
 
     def _repeat(self, portal: Portal) -> bool:
-        """Run an INSERT together with those like it that wait, and answer them all; whether that was done."""
+        """Try to batch an INSERT with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
         count = insert_ahead(self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb)
         if count:
@@ -316,10 +317,10 @@ class Backend:
     def _malformed(self, message: messages.Malformed) -> None:
         raise message.error
 
-    # What both share.
+    # Helpers for both simple and extended queries.
 
     def _columns(self, prepared: Prepared) -> tuple[Column, ...]:
-        """The columns of a statement; SHOW, CALL and the like, which change nothing, are run once to tell theirs."""
+        """Return a statement's result columns. Read-only SHOW, CALL and the like are run once to find them."""
         if prepared.own is None and prepared.described is None:
             self._preparer.describe(prepared)
         known = self._preparer.known_columns(prepared)
@@ -346,10 +347,10 @@ class Backend:
             self._link.wait_while_paused()
 
     def _transact(self, sql: str) -> Result:
-        """BEGIN, COMMIT, SAVEPOINT and the like. What they do depends on when they run."""
+        """Run BEGIN, COMMIT, SAVEPOINT or the like, whose effect depends on the current transaction state."""
         before = self._state.transaction
         own = find_transaction(self._state, sql, is_implicit=self._implicit)
-        written = sql if _BARE_WORDS.fullmatch(sql) else None  # These need no translation.
+        written = sql if _BARE_WORDS.fullmatch(sql) else None  # Bare keywords need no translation.
         result = self._state.session.execute(sql, written=written) if own is None else own.run()
         if own is None:
             self._state.follow(sql)
@@ -372,7 +373,7 @@ class Backend:
         try:
             copy.begin()
         except Error:
-            # Unless psql is asked for the rows, it takes those of a script for SQL, and loses what follows them.
+            # Without a CopyInResponse, psql reads a script's data rows as SQL and loses what follows them.
             if self._state.settings.get("application_name") == "psql":
                 self._link.send(writer.copy_in_response(copy.format, 0))
             raise
@@ -401,13 +402,13 @@ class Backend:
                         f"unexpected message {type(other).__name__} during COPY from stdin", sqlstate="08P01"
                     )
 
-    # Transactions that nobody has begun.
+    # Implicit transactions.
 
     def _enter(self, prepared: Prepared, *, alone: bool) -> None:
-        """Before a statement runs: begin a transaction for it and those after it, or end the one of those before it.
+        """Begin or commit the implicit transaction, as the statement that is about to run requires.
 
-        A read that would see the same without one has none: so it can be run again if the node fails that runs it.
-        alone: no other statement belongs to it.
+        A read that would see the same data without a transaction does not begin one, so it can be retried if its node
+        fails. `alone` means that no other statement would share the transaction.
         """
         if prepared.kind is StatementKind.TRANSACTION:
             return
@@ -420,9 +421,9 @@ class Backend:
             self._implicit = True
 
     def _is_alone(self, described: str | None = None) -> bool:
-        """Whether what runs now is the last before a Sync that has come, and no transaction was begun for it.
+        """Return whether no implicit transaction is open and the current statement is the last before a queued Sync.
 
-        described: the portal that only a Describe has asked for yet, so that its Execute comes, too.
+        `described` names a portal that is only being described, so that its own Execute is skipped.
         """
         if self._implicit:
             return False
@@ -460,14 +461,14 @@ class Backend:
             log.exception("unexpected error while rolling back")
 
     def _complete(self, told: str) -> None:
-        """The end of a statement. told: its tag."""
+        """Send pending notices, and then CommandComplete with the given tag."""
         for notice in self._state.take_notices():
             self.repeats = False
             self._link.send(writer.notice(notice))
         self._link.send(writer.command_complete(told))
 
     def _settle(self) -> None:
-        """After a statement, or the end of a transaction: what ends with it ends, and changed settings are told."""
+        """Clean up after a statement or transaction, and report changed settings to the client."""
         for name, value in self._state.settle():
             self.repeats = False
             self._link.send(writer.parameter_status(name, value))
@@ -517,7 +518,7 @@ _HANDLERS: dict[type, Callable[[Backend, Any], None]] = {
 
 
 def _statements(sql: str) -> list[str]:
-    """The texts of the statements in a query."""
+    """Split a Query into the texts of its statements."""
     if with_first_row(sql) is not None:
         return [sql.strip(" \t\r\n;")]
     return [one.text for one in split_script(sql).all_statements()]

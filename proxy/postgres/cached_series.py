@@ -38,7 +38,10 @@ _IDLE, _IN_TRANSACTION = writer.ready_for_query(b"I"), writer.ready_for_query(b"
 
 @dataclass(slots=True)
 class CachedSeries:
-    """head: what precedes its rows or its error. prepared: None for a Query."""
+    """A `CachedSeries` is a series of messages that is ready to run from its cached plan.
+
+    `head` is the part of the response before the rows or the error. `prepared` is None for a Query.
+    """
 
     state: ClientState
     portals: dict[str, Portal]
@@ -50,12 +53,12 @@ class CachedSeries:
     shape: Shape | None = None
 
     def try_answer(self) -> bytes | None:
-        """Run it if that needs no wait, and return the answer."""
+        """Run the plan if it needs no wait, and return the response. None means that it was declined."""
         result = self.state.session.try_cached(self.plan, self.values)
         return None if result is None else self._answer(result)
 
     def task(self) -> Task[bytes | None]:
-        """Run it with short waits, and return the answer. Raises errors.Error."""
+        """Run the plan with short waits, and return the response, or None if declined. Raises errors.Error."""
         try:
             result = yield from self.state.session.run_cached(self.plan, self.values)
         except Error as error:
@@ -74,7 +77,7 @@ class CachedSeries:
         if context.notices:
             answer += b"".join(map(writer.notice, state.take_notices()))
         answer += writer.command_complete(tag(result, count))
-        # A cached plan does not run in one that has failed.
+        # A cached plan never runs in a failed transaction.
         in_transaction = context.connections.transactions.current is not None
         if prepared is None or prepared.kind is StatementKind.TRANSACTION:
             self.portals.clear()
@@ -90,7 +93,7 @@ class CachedSeries:
 
 
 def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedSeries | None:
-    """Return the series that these bytes are, if it has a cached plan. Called between two series."""
+    """Return the series that `data` encodes, or None if it has no cached plan. Call this between two series."""
     if (series := lone_execution(data)) is None:
         sql = _QUERIES.get(data[:16])
         plan = state.session.cached_plans.get(sql) if sql and state.has_session else None

@@ -1,6 +1,6 @@
-"""A client of the PostgreSQL protocol: encryption, log-in, cancelling, and then its statements.
+"""This module handles a PostgreSQL client's connection: TLS, authentication, cancellation and message dispatch.
 
-Leaves to others: framing (`reader.py`), the order of messages (`states.py`), statements (`backend.py`).
+`reader.py` does the framing, `states.py` checks the order of messages, and `backend.py` executes statements.
 """
 
 from __future__ import annotations
@@ -37,25 +37,25 @@ if TYPE_CHECKING:
     from ..server import Server
 
 _LONGEST_KNOWN = 1024
-"""Bytes of a series whose answer is kept."""
+"""The response to a series is cached only if the series has at most this many bytes."""
 _MOST_KNOWN = 64
 _HANDSHAKE = b"\x16"
-"""What TLS begins with; no message that may come first is so long."""
+"""TLS begins with this byte. No valid startup packet is long enough to begin with it."""
 _OPTION = re.compile(r"(?:[^\s\\]|\\.)+", re.ASCII | re.DOTALL)
 
 
 @dataclass(slots=True)
 class Registry:
-    """Who may be cancelled: the connections of a server, by the process id that each was told."""
+    """A `Registry` maps the process IDs given to clients to their connections, for cancel requests."""
 
     connections: dict[int, PostgresConnection] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
 class Series:
-    """Messages that came together while nothing else was under way: Bind to Sync, or one Query.
+    """A `Series` is Bind through Sync, or one Query, received in one piece on an idle connection.
 
-    data: their bytes. last: the last of them. sent: what they were answered, so far.
+    `data` holds the raw bytes, `last` the final message, and `sent` the response so far.
     """
 
     data: bytes
@@ -64,12 +64,12 @@ class Series:
 
 
 class PostgresConnection(Connection[messages.Message]):
-    """One client, from its first byte."""
+    """A `PostgresConnection` serves one client, starting with its first byte."""
 
     protocol = "postgres"
     reads_directly = True
     is_heard_first = True
-    """Who wants to cancel a statement needs no place, and is heard where all are taken."""
+    """A cancel request needs no connection slot, so it must be read even when all slots are taken."""
 
     def __init__(self, server: Server) -> None:
         super().__init__(server)
@@ -78,18 +78,18 @@ class PostgresConnection(Connection[messages.Message]):
         self._number = 0
         self._key = b""
         self._steps: Generator[None, messages.Message, None] | None = None
-        """What is still to be done of the log-in, each with the client's next message."""
+        """This generator runs the remaining authentication steps, one per client message."""
         self._user = ""
         self._identity = ""
-        """That of the role whose password was asked for."""
+        """This is the identity of the role whose password was requested."""
         self._application = ""
         self._backend: Backend | None = None
         self._series: Series | None = None
         self._known: dict[bytes, bytes] = {}
-        """Answers to series that are answered alike each time, by their bytes."""
+        """This caches constant responses, keyed by the bytes of their series."""
 
     def parse(self, data: bytes) -> Iterable[messages.Message]:
-        """The messages that are complete."""
+        """Return the messages that `data` completes."""
         if self._backend is None and data[:1] == _HANDSHAKE and self._may_begin_encrypted():
             self._upgrade = asyncio.ensure_future(self._encrypt_directly(data))
             return ()
@@ -101,7 +101,7 @@ class PostgresConnection(Connection[messages.Message]):
         return with_data_joined(found) if found and isinstance(found[0], messages.CopyData) else found
 
     def _may_begin_encrypted(self) -> bool:
-        """Whether TLS may begin unasked (`sslnegotiation=direct`). If so, nothing more is read until it has."""
+        """Return whether direct TLS (`sslnegotiation=direct`) may begin. If so, pause reading until it has."""
         transport = self.transport
         if (
             not self.can_encrypt
@@ -114,7 +114,7 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     async def _encrypt_directly(self, begun: bytes) -> bool:
-        """As `encrypt`. A client that means another protocol is left, as PostgreSQL does."""
+        """Start TLS as `encrypt` does. Like PostgreSQL, disconnect a client that negotiates another ALPN protocol."""
         if not await self.encrypt(begun):
             return False
         transport = self.transport
@@ -125,7 +125,7 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     def answer_at_once(self, data: bytes) -> bytes | Task[None] | None:
-        """For a prepared statement with a cached plan, and for the literals that clients select as a health check."""
+        """Answer a cached plan, or a health check that selects literals, on the event loop. None declines."""
         backend, conversation = self._backend, self._conversation
         if backend is None or conversation.state is not State.READY or not conversation.is_between_messages:
             return None
@@ -135,14 +135,14 @@ class PostgresConnection(Connection[messages.Message]):
             self.listening.statements += 1
             return known
         if (answer := backend.try_cached(data)) is not None and self._known:
-            self._known.clear()  # They say that no transaction is open.
+            self._known.clear()  # The cached responses report that no transaction is open.
         return answer
 
     def _begin_series(self, data: bytes, found: list[messages.Message]) -> None:
-        """Watch how these messages are answered, if they are a whole series: it may be known next time."""
+        """Start recording the response to these messages, if they form a whole series, so that it can be cached."""
         backend, first = self._backend, found[0] if found else None
         if isinstance(first, messages.Bind) and first.values:
-            return  # It depends on values, as most do.
+            return  # The response depends on parameter values.
         ends = sum(isinstance(message, messages.Sync | messages.Query) for message in found)
         if backend is None or ends != 1 or not isinstance(found[-1], messages.Sync | messages.Query):
             return
@@ -162,7 +162,7 @@ class PostgresConnection(Connection[messages.Message]):
         super().send(data, *more)
 
     def urgent(self, message: messages.Message) -> bool:
-        """Encryption is agreed on, and statements are cancelled, in the event loop."""
+        """Handle encryption and cancel requests on the event loop. Return whether the message was one."""
         match message:
             case messages.SslRequest() if self.can_encrypt:
                 self.accept_encryption(writer.ACCEPTED)
@@ -178,7 +178,7 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     def handle(self, message: messages.Message) -> None:
-        """One message, in a worker. Raises ConnectionLost."""
+        """Handle one message in a worker thread. Raises ConnectionLost."""
         if not self._take_turn(message):
             return
         backend = self._backend
@@ -197,24 +197,24 @@ class PostgresConnection(Connection[messages.Message]):
                 self._steps.send(message)
 
     def refuse(self, error: Error) -> None:
-        """A fatal error."""
+        """Send an error with severity FATAL."""
         self.send(writer.error_response(error, "FATAL"))
 
     def client(self) -> Client:
-        """For whom the session works."""
+        """Return the description of the client for its session."""
         return Client(self._user, self.protocol, self.address, self._application, identity=self._identity)
 
     def ended(self) -> None:
-        """The connection is over."""
+        """Unregister the closed connection and close its backend."""
         self._registry.connections.pop(self._number, None)
         if self._backend is not None:
             with suppress(Error):
                 self._backend.close()
 
-    # The backend's way to the client.
+    # The `Link` interface for the backend.
 
     def receive(self) -> messages.Message:
-        """The next message that is to be acted upon. Raises ConnectionLost."""
+        """Wait for the next message that is not to be skipped. Raises ConnectionLost."""
         while True:
             message = super().receive()
             if self._take_turn(message):
@@ -223,19 +223,19 @@ class PostgresConnection(Connection[messages.Message]):
                 return message
 
     def failed(self) -> None:
-        """Messages up to the next Sync are passed over."""
+        """Skip messages up to the next Sync."""
         self._conversation.failed()
 
     def copy_in(self) -> None:
-        """The client sends rows."""
+        """Enter copy-in mode."""
         self._conversation.copy_in()
 
     def copied(self) -> None:
-        """It does not any more."""
+        """Leave copy-in mode."""
         self._conversation.copied()
 
     def _take_turn(self, message: messages.Message) -> bool:
-        """Whether to act upon a message now. Raises ConnectionLost where it ends the connection."""
+        """Return whether to handle a message or skip it. Raises ConnectionLost if it ends the connection."""
         try:
             taken = self._conversation.take(message)
         except Error as error:
@@ -244,10 +244,13 @@ class PostgresConnection(Connection[messages.Message]):
             raise ConnectionLost
         return taken
 
-    # Log-in.
+    # Authentication.
 
     def _start(self, message: messages.StartupMessage) -> Generator[None, messages.Message, None]:
-        """Log the client in. No thread waits for what it has to say. Raises ConnectionLost if it may not."""
+        """Run the startup phase, yielding for each client message so that no thread blocks.
+
+        Raises ConnectionLost if the client is rejected.
+        """
         parameters = dict(message.parameters)
         self._user = parameters.pop("user", "")
         database = parameters.pop("database", "") or self._user
@@ -287,7 +290,7 @@ class PostgresConnection(Connection[messages.Message]):
             )
 
     def _log_in(self, database: str) -> Generator[None, messages.Message, None]:
-        """Find out whether the client is who it says. Raises errors.Error."""
+        """Authenticate the client and admit it to `database`. Raises errors.Error."""
         access = self.server.database.gateway.access
         must_prove = access.has_users
         if not self._user:
@@ -300,7 +303,7 @@ class PostgresConnection(Connection[messages.Message]):
             refused = self.server.admit(self, is_superuser=access.rules.is_superuser(self._user))
             if refused is not None:
                 raise refused
-            # Where no database is named, libpq takes the name of the user.
+            # If no database is named, libpq sends the user name.
             self.server.databases.enter(self, database, (*NAMES_OF_MAIN, self._user))
             if must_prove:
                 access.admit(self._user, lambda: self.session)
@@ -317,26 +320,26 @@ class PostgresConnection(Connection[messages.Message]):
             self._user = ""
 
     def _facts(self) -> dict[str, str]:
-        """The settings that tell who the client is; without users it may do everything."""
+        """Return the settings that describe the client's role. Without users, every client is a superuser."""
         role = self.server.database.gateway.access.rules.find(self._user) if self._user else None
         if role is None:
             return {}
         return {"session_authorization": role.name, "is_superuser": "on" if role.superuser else "off"}
 
     def _prove(self) -> Generator[None, messages.Message, None]:
-        """SCRAM: the client proves that it knows the password. Raises errors.Error."""
+        """Run the SCRAM exchange that proves the client's password. Raises errors.Error."""
         exchange = self.server.log_ins.authentication.exchange(self._user, is_encrypted=self.is_encrypted)
         self.send(writer.authentication_sasl(exchange.mechanisms))
         answer = exchange.first(*sasl_initial_response(_password((yield))))
         self.send(writer.authentication_sasl_continue(answer))
         proof = _password((yield))
-        # Others may have failed while this one waited: many at once are no way to guess faster.
+        # Other attempts may have failed meanwhile, and parallel connections must not speed up guessing.
         self.server.log_ins.check_rate(self._user, self.address)
         self.send(writer.authentication_sasl_final(exchange.final(proof)))
 
 
 def _password(message: messages.Message) -> bytes:
-    """What a message of the log-in says. Raises errors.Error."""
+    """Return the payload of an authentication message. Raises errors.Error for any other message."""
     if isinstance(message, messages.Malformed):
         raise message.error
     if not isinstance(message, messages.PasswordMessage):
@@ -345,8 +348,8 @@ def _password(message: messages.Message) -> bytes:
 
 
 def _options(text: str) -> dict[str, str]:
-    """The settings in `options`: `-c name=value` and `--name=value`. Raises NotSupportedError for others."""
-    # A backslash makes the blank behind it a part of the word.
+    """Parse `-c name=value` and `--name=value` in `options`. Raises NotSupportedError for anything else."""
+    # A backslash escapes the space after it.
     words = [re.sub(r"\\(.)", r"\1", word, flags=re.DOTALL) for word in _OPTION.findall(text)]
     found: dict[str, str] = {}
     while words:

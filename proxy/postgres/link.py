@@ -1,7 +1,4 @@
-"""A client's connection as its statements see it.
-
-Leaves to others: the connection itself (`connection.py`).
-"""
+"""This module defines the backend's interface to a client connection, which `connection.py` implements."""
 
 from __future__ import annotations
 
@@ -12,39 +9,39 @@ from . import messages
 
 
 class Link(Protocol):
-    """The way to the client, for the thread that handles its messages."""
+    """A `Link` is the client connection, as seen by the thread that handles its messages."""
 
     def send(self, data: bytes) -> None:
         """Send bytes, with the next `flush` at the latest."""
         ...
 
     def flush(self) -> None:
-        """Send what was gathered."""
+        """Send the buffered bytes."""
         ...
 
     def receive(self) -> messages.Message:
-        """The next message, when it has come."""
+        """Wait for the next message and return it."""
         ...
 
     def put_first(self, first: Sequence[messages.Message], /) -> None:
-        """Have these messages handled next."""
+        """Put these messages at the front of the queue."""
 
     def peek(self, ahead: int = 0) -> messages.Message | None:
-        """The next message, or one so many behind it, if it has come. It stays where it is."""
+        """Return the queued message at offset `ahead` without consuming it, or None if it has not arrived."""
         ...
 
     def wait_while_paused(self) -> None:
-        """Wait while the server lets no statements begin."""
+        """Wait while the server has paused new statements."""
         ...
 
     def failed(self) -> None:
-        """The message that is handled has failed: those up to the next Sync are passed over."""
+        """Record that the current message has failed, so that messages up to the next Sync are skipped."""
         ...
 
     def copy_in(self) -> None:
-        """From now on the client sends rows."""
+        """Enter copy-in mode, in which the client sends rows."""
         ...
 
     def copied(self) -> None:
-        """It does not any more."""
+        """Leave copy-in mode."""
         ...

@@ -1,8 +1,8 @@
-"""What a client of PostgreSQL's protocol may send, once it is read.
+"""This module defines the decoded frontend messages of PostgreSQL's protocol.
 
-Promises: plain values, compared by what they hold. A message is not changed once it is made (the classes are not frozen
-only because making a frozen one takes three times as long), so equal ones may be the same object.
-Leaves to others: their bytes (`reader.py`), which may come when (`states.py`), what they do (`backend.py`).
+Messages are compared by value and never modified, so equal messages may be the same object. The classes are not frozen
+only because that would make construction three times slower. `reader.py` decodes messages, `states.py` checks their
+order, and `backend.py` executes them.
 """
 
 from __future__ import annotations
@@ -13,22 +13,22 @@ from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 
 Kind: TypeAlias = Literal["S", "P"]
-"""What `Describe` and `Close` name: a prepared statement or a portal."""
+"""`Describe` and `Close` name either a prepared statement (S) or a portal (P)."""
 
 
 @dataclass(slots=True)
 class SslRequest:
-    """May TLS begin? Answered with one byte, `writer.ACCEPTED` or `writer.REFUSED`."""
+    """The client requests TLS. The reply is one byte, `writer.ACCEPTED` or `writer.REFUSED`."""
 
 
 @dataclass(slots=True)
 class GssRequest:
-    """May encryption by GSSAPI begin? Answered like `SslRequest`."""
+    """The client requests GSSAPI encryption. The reply is as for `SslRequest`."""
 
 
 @dataclass(slots=True)
 class CancelRequest:
-    """Stop what another connection does: the one that was given this process id and key. It is not answered."""
+    """The client cancels the statement of the connection with this process ID and key. There is no reply."""
 
     process_id: int
     key: bytes
@@ -36,7 +36,7 @@ class CancelRequest:
 
 @dataclass(slots=True)
 class StartupMessage:
-    """The session begins. major, minor: the version that is asked for. parameters: `user`, `database`, settings."""
+    """The client starts a session with a protocol version. `parameters` holds `user`, `database` and settings."""
 
     major: int
     minor: int
@@ -45,9 +45,9 @@ class StartupMessage:
 
 @dataclass(slots=True)
 class PasswordMessage:
-    """An answer to a request for authentication. data: a password with a NUL behind it, or a message of SASL's.
+    """The client answers an authentication request with a NUL-terminated password or a SASL message.
 
-    `sasl_initial_response` takes the first of SASL's messages apart.
+    `sasl_initial_response` parses the first SASL message.
     """
 
     data: bytes
@@ -55,14 +55,14 @@ class PasswordMessage:
 
 @dataclass(slots=True)
 class Query:
-    """Run these statements, and answer with `ReadyForQuery` behind the last."""
+    """The client runs one or more statements. `ReadyForQuery` follows the last result."""
 
     sql: str
 
 
 @dataclass(slots=True)
 class Parse:
-    """Prepare a statement. types: the OIDs of its first parameters; 0 where the server is to find out."""
+    """The client prepares a statement. `types` holds the OIDs of its first parameters; 0 means inferred."""
 
     name: str
     sql: str
@@ -71,10 +71,10 @@ class Parse:
 
 @dataclass(slots=True)
 class Bind:
-    """Make a portal: a prepared statement with values for its parameters.
+    """The client creates a portal, which is a prepared statement with parameter values.
 
-    formats: 0 for text, 1 for binary: none (all are text), one for all, or one for each value.
-    values: their bytes, None for NULL. result_formats: as `formats`, but for the columns of the result.
+    `formats` uses 0 for text and 1 for binary, and has no entry (all text), one for all values, or one per value.
+    `result_formats` does the same for the result columns. In `values`, None is NULL.
     """
 
     portal: str
@@ -86,7 +86,7 @@ class Bind:
 
 @dataclass(slots=True)
 class Describe:
-    """Tell the parameters of a statement, and the columns of a statement or a portal."""
+    """The client requests a statement's parameters and columns, or a portal's columns."""
 
     kind: Kind
     name: str
@@ -94,7 +94,7 @@ class Describe:
 
 @dataclass(slots=True)
 class Execute:
-    """Run a portal. max_rows: after so many rows it waits for the next `Execute`; 0 for all."""
+    """The client runs a portal, which is suspended after `max_rows` rows. 0 means no limit."""
 
     portal: str
     max_rows: int
@@ -102,7 +102,7 @@ class Execute:
 
 @dataclass(slots=True)
 class Close:
-    """Forget a statement or a portal. It is no error if there is none."""
+    """The client closes a statement or portal, which need not exist."""
 
     kind: Kind
     name: str
@@ -110,51 +110,51 @@ class Close:
 
 @dataclass(slots=True)
 class FunctionCall:
-    """Call a function by its OID: an old way, which is refused."""
+    """The client calls a function by its OID. This legacy message is rejected."""
 
     function: int
 
 
 @dataclass(slots=True)
 class CopyData:
-    """A piece of what COPY reads; rows may be cut anywhere."""
+    """The client sends a chunk of COPY data, which may end in the middle of a row."""
 
     data: bytes
 
 
 @dataclass(slots=True)
 class CopyFail:
-    """The client gives up a COPY, which fails for this reason."""
+    """The client aborts a COPY for the given reason."""
 
     reason: str
 
 
 @dataclass(slots=True)
 class CopyDone:
-    """All of what COPY reads has been sent."""
+    """The client has sent all COPY data."""
 
 
 @dataclass(slots=True)
 class Flush:
-    """Send what was answered so far."""
+    """The client asks the server to send its buffered output."""
 
 
 @dataclass(slots=True)
 class Sync:
-    """The end of a series of extended messages: errors are over, the implicit transaction ends."""
+    """The client ends a series of extended query messages, and with it error recovery and the implicit transaction."""
 
 
 @dataclass(slots=True)
 class Terminate:
-    """The client hangs up."""
+    """The client closes the connection."""
 
 
 @dataclass(slots=True)
 class Malformed:
-    """Stands for a message that cannot be understood, in its place among the others.
+    """`Malformed` takes the place of a message that could not be decoded.
 
-    error: what is wrong with it. of: the class of the message if its frame was sound, so that the next can be read;
-    None if nothing behind it can be read, and the connection must end.
+    `of` is the message's class if its framing was valid, so that reading can continue. If it is None, nothing further
+    can be read and the connection must end.
     """
 
     error: Error

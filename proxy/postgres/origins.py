@@ -1,10 +1,11 @@
-"""Which column of which table each column of a result comes from, and which type it was declared to have.
+"""This module finds the source table, source column and declared type of each result column.
 
-PostgreSQL tells that in RowDescription; drivers make updatable results of it, and tools show it. A column keeps its
-origin on its way through subqueries, common table expressions and joins; an expression has none, and what a view gives
-belongs to the view. Of an array of a column only the type is known.
-Promises: the numbers of pg_class and pg_attribute. Where it cannot be told, nothing is; nothing fails. What was found
-is kept by the shape of the text, so statements that differ in values are looked into once.
+PostgreSQL reports these in RowDescription. Drivers use them for updatable result sets, and tools display them. A column
+keeps its origin through subqueries, CTEs and joins. An expression has no origin, and a view's columns belong to the
+view. For an array built from a column, only the type is known.
+
+The numbers match pg_class and pg_attribute. Origins that cannot be determined are omitted without an error. Results are
+cached by statement shape, so statements that differ only in literals are analyzed once.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ def _origins(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, .
 
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
-    """The origins of the columns that a text gives; none if they cannot be told. sql: as DuckDB understands it."""
+    """Return the origins of the result columns of DuckDB SQL, or an empty tuple if they are unknown."""
     gateway = context.gateway
     known = gateway.shared(_origins)
     key = gateway.catalog.version, (fingerprint(sql) or (sql,))[0]
@@ -48,14 +49,17 @@ def origins(context: Context, sql: str) -> tuple[Origin, ...]:
 
 
 def told_columns(columns: Sequence[Column], found: Sequence[Origin], query: str) -> list[Column]:
-    """The columns of a result as a client is told them. found: their origins. query: as the client wrote it."""
+    """Return result columns with the names and declared types that the client should see.
+
+    `found` holds their origins, and `query` is the text that the client wrote.
+    """
     names = column_names(query, [column.name for column in columns])
     declared = [origin.declared for origin in found] if len(found) == len(columns) else [""] * len(columns)
     return [Column(name, one.type, kind) for name, one, kind in zip(names, columns, declared, strict=True)]
 
 
 def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
-    from .resolving import Resolver, UnresolvedError  # Late: it needs sqlglot.
+    from .resolving import Resolver, UnresolvedError  # Imported lazily: it needs sqlglot.
 
     try:
         return Resolver(lambda parts: _relation(context, parts)).resolve(sql)
@@ -64,7 +68,7 @@ def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
 
 
 def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
-    """The columns of a table or a view of the user's, or of PostgreSQL's catalog."""
+    """Return the columns of a user table, view or PostgreSQL catalog relation, or None if it is unknown."""
     from .resolving import Origin
 
     place, name = ".".join(parts[:-1]), parts[-1]

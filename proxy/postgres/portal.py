@@ -1,4 +1,4 @@
-"""A portal: what Bind makes of a prepared statement, and how far Execute has come with it."""
+"""This module defines the portal, which Bind creates from a prepared statement and Execute advances."""
 
 from __future__ import annotations
 
@@ -14,9 +14,10 @@ from .shapes import Shape
 
 @dataclass(slots=True)
 class Portal:
-    """A statement with its values.
+    """A `Portal` is a prepared statement with its parameter values and execution state.
 
-    result, rows: once it runs. over: it has run to its end. rest: the tag of what is left then, if it gives rows.
+    `result` and `rows` are set while it runs, and `over` once it has finished. If it returns rows, `rest` is the
+    command tag for any Execute after that.
     """
 
     prepared: Prepared

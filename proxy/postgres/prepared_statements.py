@@ -1,4 +1,4 @@
-"""This module adds to a prepared statement what the wire protocol remembers of it, and decodes its parameters."""
+"""This module extends a prepared statement with wire protocol state, and decodes its parameters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 
 _SEEN_OFTEN = 2
-"""From so many runs on, preparing for `cached_series.py` pays."""
+"""After this many executions, it pays to prepare a statement for `cached_series.py`."""
 
 
 @dataclass(slots=True)
@@ -28,17 +28,17 @@ class Prepared(preparation.Prepared):
     """This is a statement that the client has parsed."""
 
     shapes: dict[tuple[tuple[int, ...], bool], Shape] = field(default_factory=dict)
-    """These describe its rows, by the formats that were asked for and the style of intervals."""
+    """This caches the row descriptions by requested formats and interval style."""
     last_shape: tuple[object, Shape] | None = None
-    """This is the shape of its last run, after all that it was derived from."""
+    """This holds the cache key and the row description of the last execution."""
     runs: int = 0
     cached: CachedPlan | None = None
-    """This is the session's plan for it, as of its last run."""
+    """This is the session's cached plan as of the last execution."""
     may_repeat: bool = True
-    """It is False once it is known that its runs cannot be batched (`repeated_inserts.py`)."""
+    """This becomes False once it is known that executions cannot be batched (`repeated_inserts.py`)."""
 
     def forget_columns(self) -> None:
-        """Have it described anew."""
+        """Discard the cached result columns, so that the statement is described again."""
         self.described = None
         self.shapes.clear()
 
@@ -46,8 +46,7 @@ class Prepared(preparation.Prepared):
 def notice_run(
     state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, formats: tuple[int, ...]
 ) -> None:
-    """A statement has run. If the session has a cached plan for it, note what `proxy/postgres/cached_series.py`
-    needs."""
+    """Count an execution, and enable the fast path of `cached_series.py` if the session has a cached plan."""
     session = state.session
     plan = session.cached_plans.get(prepared.text)
     prepared.runs += 1
@@ -55,7 +54,7 @@ def notice_run(
         return
     prepared.cached = None
     if plan.columns and not plan.is_query:
-        return  # Encoding a row may fail, and the write could not be left to `Backend.handle` then.
+        return  # Encoding a row may fail, and a write could not then be run again by `Backend.handle`.
     if plan.columns:
         if prepared.described is None:
             preparer.describe(prepared)
@@ -67,7 +66,7 @@ def notice_run(
 
 
 def decoded(values: Sequence[bytes | None], types: Sequence[int], formats: Sequence[int]) -> list[Any]:
-    """The values of parameters. formats: none (all text), one for all, or one for each."""
+    """Decode parameter values. `formats` has no entry (all text), one for all values, or one per value."""
     if not formats:
         formats = (0,) * len(values)
     elif len(formats) == 1:

@@ -1,10 +1,10 @@
-"""Bytes of a client of PostgreSQL's protocol become messages.
+"""This module decodes a PostgreSQL client's byte stream into messages.
 
-Promises: any split of the same bytes gives the same messages; no length is believed beyond its cap, and no count
-beyond the bytes that are there; `feed` raises nothing: what cannot be understood stands as `Malformed` among the
-messages, so that those before it are still answered. Parsing is as fast as we could make it, since each statement of a
-driver comes as four messages or more.
-Leaves to others: whether a message may come now (`states.py`), what is in the values (`values`).
+The result does not depend on how the stream is split. Lengths are checked against their limits, and counts against the
+available bytes. `feed` never raises: invalid input becomes a `Malformed` message, so that earlier messages are still
+answered. Parsing is optimized because a driver sends four or more messages per statement.
+
+`states.py` checks the order of messages, and `values` decodes parameter values.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ from .messages import (
 MAX_STARTUP_BYTES = 10_000
 MAX_LOGIN_BYTES = 1 << 16
 MAX_SHORT_BYTES = 10_000
-"""Of messages that hold no more than a name."""
+"""This limits messages that contain no more than a name."""
 MAX_CANCEL_KEY_BYTES = 256
 
 _CANCEL_CODE = 80877102
@@ -70,7 +70,7 @@ _TAILS = {_EXECUTE_AND_SYNC: False, b"D\0\0\0\x06P\0" + _EXECUTE_AND_SYNC: True}
 
 
 class Reader:
-    """Reads what one client sends, from its first byte on. max_message_bytes: after it has logged in."""
+    """A `Reader` decodes one client's stream from its first byte. `max_message_bytes` applies after login."""
 
     def __init__(self, max_message_bytes: int = 256 << 20) -> None:
         self._max_message_bytes = max_message_bytes
@@ -83,15 +83,15 @@ class Reader:
 
     @property
     def is_between_messages(self) -> bool:
-        """Whether no message has come in part."""
+        """Return whether no partial message is buffered."""
         return not self._pending
 
     def authenticated(self) -> None:
-        """The client has logged in: from now on messages may be as long as is ever allowed."""
+        """Raise the message size limit to its full value, now that the client has logged in."""
         self._longest = self._max_message_bytes
 
     def feed(self, data: bytes) -> list[Message]:
-        """The messages that are complete with these bytes. Behind one that ends the connection, there are none."""
+        """Return the messages that `data` completes. Input after a message that ends the connection is ignored."""
         if self._pending:
             self._pending += data
             if len(self._pending) < self._needed:
@@ -115,7 +115,7 @@ class Reader:
         return messages
 
     def _read(self, data: bytes, at: int, messages: list[Message]) -> int:
-        """Read whole messages from `at` on. Returns where the first begins that is not complete. Raises Error."""
+        """Decode complete messages from offset `at`, and return the offset after them. Raises Error."""
         end = len(data)
         add = messages.append
         while at + 5 <= end:
@@ -142,7 +142,7 @@ class Reader:
         return at
 
     def _read_startup(self, data: bytes, messages: list[Message]) -> int:
-        """Read what begins a connection. Returns where what follows begins. Raises Error."""
+        """Decode a startup packet, and return the offset after it, or 0 if it is incomplete. Raises Error."""
         if len(data) < 8:
             self._needed = 8
             return 0
@@ -154,7 +154,7 @@ class Reader:
             return 0
         body = data[8:length]
         if code in _ENCRYPTION_REQUESTS:
-            # Whoever sends more before the answer may be another than who is going to encrypt.
+            # Plaintext sent before the reply could have been injected by a man in the middle.
             if body or len(data) > length or code in self._requested:
                 raise _violation("received unencrypted data after an encryption request")
             self._requested.add(code)
@@ -169,7 +169,10 @@ class Reader:
 
 
 def lone_execution(data: bytes) -> tuple[Bind, bool] | None:
-    """For exactly Bind, perhaps Describe, Execute and Sync of the unnamed portal: the Bind, and if it is described."""
+    """Match exactly Bind, an optional Describe, Execute and Sync of the unnamed portal.
+
+    Return the Bind and whether Describe was present, or None for any other input.
+    """
     if not _BIND_HEAD_BYTES < len(data) <= MAX_SHORT_BYTES:
         return None
     kind, length = _header(data, 0)
@@ -182,7 +185,7 @@ def lone_execution(data: bytes) -> tuple[Bind, bool] | None:
 
 
 def sasl_initial_response(data: bytes) -> tuple[str, bytes]:
-    """The mechanism and the first message in the first of the `PasswordMessage`s of SASL. Raises OperationalError."""
+    """Return the mechanism and initial response in the first SASL `PasswordMessage`. Raises OperationalError."""
     try:
         end = data.index(0)
         (length,) = _signed_32(data, end + 1)
@@ -218,10 +221,10 @@ def _cancel_request(body: bytes) -> CancelRequest:
 
 
 def with_data_joined(messages: Sequence[Message]) -> list[Message]:
-    """The same messages, with the data of a COPY that comes in a row as one.
+    """Return the messages with consecutive CopyData messages merged.
 
-    Where a CopyData ends means nothing, and most clients send one for each row: to pass them on takes longer than to
-    read them.
+    CopyData boundaries have no meaning, and most clients send one per row. Dispatching them singly would cost more than
+    parsing them.
     """
     found: list[Message] = []
     for kind, group in groupby(messages, type):
@@ -232,8 +235,8 @@ def with_data_joined(messages: Sequence[Message]) -> list[Message]:
     return found
 
 
-# The parsers take the body of a message apart. They raise ValueError (of `index` and `decode`) where a NUL is missing
-# or a text is not UTF-8, struct.error where the body ends too soon, and errors of ours for the rest.
+# Each parser decodes a message body. It raises ValueError (from `index` or `decode`) for a missing NUL or invalid
+# UTF-8, struct.error for a truncated body, and errors.Error otherwise.
 
 
 def _bind(body: bytes) -> Bind:
@@ -362,7 +365,7 @@ def _bad_frame(kind: int, length: int) -> OperationalError:
 
 
 def _explained(error: ValueError | struct.error | Error, kind: int) -> Error:
-    """The error of ours for what a parser raised."""
+    """Convert a parser's exception to a duckraft error."""
     if isinstance(error, Error):
         return error
     if isinstance(error, UnicodeDecodeError):

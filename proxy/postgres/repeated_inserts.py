@@ -1,8 +1,8 @@
-"""An INSERT of one row that a client runs again and again without waiting, as `executemany` does: run as lists of rows.
+"""This module batches pipelined single-row INSERTs, as `executemany` sends them, into multi-row INSERTs.
 
-DuckDB takes about as long for one row as for a short list. Promises: the client cannot tell. The lists are so short
-that they lock what their rows would; if one fails, all are undone, and the rows are run one by one.
-Leaves to others: the transaction that they are in, and answering (`backend.py`).
+DuckDB takes about as long for a short list of rows as for one row. The client sees no difference: the lists are short
+enough to take the same locks as their rows would, and if one fails, all are rolled back and the rows run one by one.
+`backend.py` manages the enclosing transaction and sends the responses.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ANSWERS: dict[type, bytes] = {
     messages.Describe: writer.no_data(),
     messages.Execute: writer.command_complete(TAG),
 }
-"""To the messages of a row that was inserted ahead."""
+"""These are the responses to the messages of a row that was inserted in a batch."""
 
 _SAVEPOINT = "duckraft_repeated"
 
@@ -37,9 +37,9 @@ _SAVEPOINT = "duckraft_repeated"
 def insert_ahead(
     state: ClientState, prepared: Prepared, values: Sequence[Any], peek: Peek, in_duckdb: Callable[[str], str]
 ) -> int:
-    """Insert a row together with those that wait behind it. Returns how many messages these are; 0 if nothing was done.
+    """Insert a row together with those queued after it. Return the number of messages covered, or 0 if it declined.
 
-    peek: gives a message that has come, so many ahead. in_duckdb: as for `destination_of`. Raises errors.Error.
+    `peek` returns the queued message at an offset. `in_duckdb` is passed to `destination_of`. Raises errors.Error.
     """
     if not prepared.may_repeat or peek(3 * MOST_ROWS) is None or not state.in_transaction:
         return 0
@@ -48,7 +48,7 @@ def insert_ahead(
         prepared.may_repeat = False
         return 0
     runs = list(_waiting(state, prepared, into, peek)) if _fit(into, values) else []
-    # Whole lists only, which are of one shape. The rest waits for more.
+    # Use only full lists, which all have the same shape. The remainder waits for more rows.
     del runs[max(len(runs) - (len(runs) + 1) % MOST_ROWS, 0) :]
     if not runs:
         return 0
@@ -74,7 +74,7 @@ def insert_ahead(
 def _destination(
     state: ClientState, prepared: Prepared, in_duckdb: Callable[[str], str]
 ) -> Destination | None:
-    """Where a statement puts its parameters, if it does nothing else, and no row can tell which came before it."""
+    """Return the target of an INSERT of bare parameters whose rows cannot observe earlier rows, or else None."""
     rows = rows_in(prepared.sql)
     if rows is None or not rows.are_parameters or len(rows.values) != len(prepared.types):
         return None
@@ -87,7 +87,7 @@ def _destination(
 def _waiting(
     state: ClientState, prepared: Prepared, into: Destination, peek: Peek
 ) -> Iterator[tuple[list[Any], int]]:
-    """The values of each further run of the statement, and how many messages there are up to its end.
+    """Yield the values of each queued execution of the statement, and the message count up to its end.
 
     A driver prepares the same text once for each mix of types, such as with and without a NULL.
     """
@@ -103,7 +103,7 @@ def _waiting(
         try:
             values = decoded(bind.values, other.types, bind.formats)
         except Error:
-            return  # It is told in its turn.
+            return  # The error is reported when that Bind is handled.
         if not _fit(into, values):
             return
         ahead += 1

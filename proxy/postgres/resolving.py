@@ -1,7 +1,7 @@
-"""Follows the columns of a parsed statement back to the tables that they are columns of.
+"""This module traces the result columns of a parsed statement back to their source tables.
 
-Leaves to others: which tables and columns there are (`origins.py`). What is not understood, such as a star over the
-rows of a function, raises UnresolvedError: then nothing is told of any column.
+`origins.py` looks up tables and columns. An unsupported construct, such as a star over a table function, raises
+UnresolvedError, and then no column's origin is reported.
 """
 
 from __future__ import annotations
@@ -20,7 +20,10 @@ from duckraft.engine.planner.parsing import parse
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """table_oid, number: the column in pg_attribute; 0 for none. declared: the type, where DuckDB's says less of it."""
+    """An `Origin` identifies a column in pg_attribute by `table_oid` and `number`, which are 0 if there is none.
+
+    `declared` is the declared type where it is more specific than DuckDB's.
+    """
 
     table_oid: int = 0
     number: int = 0
@@ -30,16 +33,16 @@ class Origin:
 NOWHERE = Origin()
 
 Columns: TypeAlias = Sequence[tuple[str, Origin]]
-"""Those of a relation, with their names."""
+"""This lists the name and origin of each column of a relation."""
 
 
 class UnresolvedError(Exception):
-    """Of this statement it cannot be told."""
+    """The origins of a statement's columns cannot be determined."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Source:
-    """An element of a FROM. columns: None for one whose columns are not known. merged: those that a join has merged."""
+    """A `_Source` is a FROM item. `columns` is None if unknown; `merged` names the columns merged by a join."""
 
     name: str
     columns: Columns | None
@@ -50,13 +53,16 @@ _ARRAY_OF = re.compile(r"\(.*\)$")
 
 
 class Resolver:
-    """relation: the columns of the table or view that a name of one to three parts means; None if there is none."""
+    """A `Resolver` finds column origins.
+
+    `relation` returns the columns of the table or view with a name of one to three parts, or None if there is none.
+    """
 
     def __init__(self, relation: Callable[[tuple[str, ...]], Columns | None]) -> None:
         self._relation = relation
 
     def resolve(self, sql: str) -> tuple[Origin, ...]:
-        """The origins of the columns that a query gives, or of a change's RETURNING. Raises UnresolvedError."""
+        """Return the origins of the columns of a query or a RETURNING clause. Raises UnresolvedError."""
         root = parse(sql)
         if root is None:
             raise UnresolvedError
@@ -71,13 +77,13 @@ class Resolver:
         return tuple(origin for _, origin in self._query(root, common))
 
     def _others(self, root: exp.Expr, common: dict[str, Columns]) -> Iterator[_Source]:
-        """What an UPDATE … FROM or a DELETE … USING names beside its target."""
+        """Yield the sources of an UPDATE … FROM or DELETE … USING other than its target."""
         using = root.args.get("from_") or root.args.get("using")
         for one in [using.this] if isinstance(using, exp.From) else using or []:
             yield self._source(one, common)
 
     def _common(self, node: exp.Expr, outer: dict[str, Columns]) -> dict[str, Columns]:
-        """The common table expressions in force in a query, by folded name."""
+        """Return the CTEs in scope in a query, by folded name."""
         found = dict(outer)
         clause: Any = node.args.get("with_")
         if clause is None:
@@ -89,7 +95,7 @@ class Resolver:
         return found
 
     def _query(self, node: Any, outer: dict[str, Columns]) -> Columns:
-        """The columns that a query gives."""
+        """Return the output columns of a query."""
         common = self._common(node, outer)
         if isinstance(node, exp.Subquery):
             if isinstance(node.this, exp.Table):
@@ -102,12 +108,12 @@ class Resolver:
         return self._items(node.expressions, self._sources(node, common), common)
 
     def _sources(self, node: exp.Expr, common: dict[str, Columns]) -> list[_Source]:
-        """The elements of a FROM in order, each without the columns that it shares with those before it."""
+        """Return the FROM items in order, marking the columns that each shares with earlier items."""
         clause = node.args.get("from_")
         return self._joined([] if clause is None else self._elements(clause.this, common), node, common)
 
     def _elements(self, node: Any, common: dict[str, Columns]) -> list[_Source]:
-        """What an element of a FROM is: one source, or several that are joined in parentheses."""
+        """Return the sources of a FROM item: one, or several for a parenthesized join."""
         if isinstance(node, exp.Subquery) and isinstance(node.this, exp.Table) and not node.alias:
             return self._elements(node.this, common)
         return self._joined([self._source(node, common)], node, common)
@@ -147,7 +153,7 @@ class Resolver:
     def _items(
         self, items: Sequence[Any], sources: Sequence[_Source], common: dict[str, Columns]
     ) -> list[tuple[str, Origin]]:
-        """The columns that a select list gives."""
+        """Return the output columns of a select list."""
         found: list[tuple[str, Origin]] = []
         for item in items:
             star = item.this if isinstance(item, exp.Column) else item
@@ -181,7 +187,7 @@ class Resolver:
 
 
 def _names(sources: Sequence[_Source]) -> frozenset[str]:
-    """The names of all columns, folded."""
+    """Return the folded names of all columns of the sources."""
     if any(source.columns is None for source in sources):
         raise UnresolvedError
     return frozenset(folded(name) for source in sources for name, _ in source.columns or ())
@@ -198,7 +204,7 @@ def _column(node: exp.Column, sources: Sequence[_Source]) -> Origin:
 
 
 def _all(sources: Sequence[_Source], table: str) -> Columns:
-    """What a star stands for. table: of which, if it names one."""
+    """Expand a star into columns. `table` is its qualifier, or empty."""
     found: list[tuple[str, Origin]] = []
     for source in sources:
         if not table or source.name == table:
@@ -209,7 +215,7 @@ def _all(sources: Sequence[_Source], table: str) -> Columns:
 
 
 def _renamed(columns: Columns, alias: Any) -> Columns:
-    """The columns by the names that an alias such as `t(a, b)` gives them."""
+    """Return the columns as renamed by an alias such as `t(a, b)`."""
     names = [one.name for one in alias.args.get("columns") or []] if alias is not None else []
     return [
         (names[index] if index < len(names) else name, origin) for index, (name, origin) in enumerate(columns)
@@ -217,12 +223,12 @@ def _renamed(columns: Columns, alias: Any) -> Columns:
 
 
 def _with_origins(source: _Source, given: dict[str, Origin]) -> _Source:
-    """The source whose columns of these names come from elsewhere."""
+    """Return a copy of `source` in which the named columns have the `given` origins."""
     columns = [(name, given.get(folded(name), origin)) for name, origin in source.columns or ()]
     return replace(source, columns=None if source.columns is None else columns)
 
 
 def _array_of(origin: Origin) -> Origin:
-    """That of an array of a column, which is no column itself, and whose elements have no length."""
+    """Return the origin of an array built from a column: only a type, without the elements' length modifier."""
     kind = _ARRAY_OF.sub("", origin.declared)
     return Origin(declared=f"{kind}[]") if kind and not kind.endswith("]") else NOWHERE

@@ -1,4 +1,4 @@
-"""The rows of a result as bytes for the wire, a piece at a time."""
+"""This module encodes the rows of a result for the wire, one chunk at a time."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 _ARROW_ROWS = 8192
-"""Rows of a batch: some 200 kB of messages, so that a slow reader does not hold much."""
+"""A batch of this many rows is about 200 kB of messages, so a slow reader ties up little memory."""
 
 _FEW_ROWS = 256
-"""Encoding so many rows one by one is faster than making a batch of them."""
+"""Up to this many rows are faster to encode one by one than as a batch."""
 
 
 class RowStream:
-    """Reads a result once, from its first row to its last. It may stop after any row and go on later."""
+    """A `RowStream` reads a result once, in order. It can be suspended after any row and resumed later."""
 
     def __init__(self, result: Result, encoder: RowEncoder) -> None:
         self._result = result
@@ -32,7 +32,7 @@ class RowStream:
         self._left: pa.RecordBatch | None = None
 
     def pieces(self, limit: int = 0) -> Iterator[tuple[bytes, int]]:
-        """Messages, and how many rows they are, up to `limit` rows (0: all that are left). Raises errors.Error."""
+        """Yield chunks of messages with their row counts, up to `limit` rows (0 means all). Raises errors.Error."""
         if self._uses_arrow and self._batches is None and self._result.has_few_exact_values(_FEW_ROWS):
             self._uses_arrow = False
         left = limit

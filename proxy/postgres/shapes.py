@@ -1,7 +1,7 @@
-"""How the rows of a statement look on the wire: what RowDescription says of them, and what writes them.
+"""This module builds the wire format of a statement's rows: the RowDescription and the row encoder.
 
-Promises: each statement that is run again is looked into once for the formats that it is asked for.
-Leaves to others: where columns come from (`origins.py`), the bytes of values (`values`).
+A repeated statement is analyzed once for each set of requested formats. `origins.py` finds the source columns, and
+`values` encodes the values.
 """
 
 from __future__ import annotations
@@ -26,21 +26,21 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Shape:
-    """How rows look on the wire."""
+    """A `Shape` pairs a RowDescription message with the encoder of the rows that it describes."""
 
     description: bytes
     encoder: RowEncoder
 
 
 class _WithoutColumns(RowEncoder):
-    """For the rows of `SELECT FROM t`, to which DuckDB had to be given a column."""
+    """This encoder handles `SELECT FROM t`, for which DuckDB had to be given a dummy column."""
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
-        """So many messages without values."""
+        """Return one empty DataRow message per row."""
         return super().rows([()]) * len(rows)
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
-        """The same."""
+        """Return one empty DataRow message per row of the batch."""
         return self.rows([()] * batch.num_rows)
 
 
@@ -52,8 +52,8 @@ def shape_of(
     *,
     keeps: bool = False,
 ) -> Shape:
-    """That of a statement's rows. keeps: whether it is the same the next time."""
-    # Another cursor may have the name that a FETCH gives.
+    """Return the `Shape` of a statement's rows. `keeps` says that it is stable and may be cached."""
+    # The shape of a FETCH is not cached, because another cursor may take the same name.
     key = (formats, state.has_iso_intervals)
     context = state.session.context
     inputs = (key, tuple(columns), context.gateway.catalog.version, prepared.text)
@@ -74,7 +74,7 @@ def shape_of(
 def shape_of_text(
     state: ClientState, text: str, columns: Sequence[Column], formats: tuple[int, ...], query: str = ""
 ) -> Shape:
-    """That of the rows that a text gives, as DuckDB understands it. query: the same as the client wrote it."""
+    """Return the `Shape` of the rows of DuckDB SQL `text`. `query` is the text that the client wrote."""
     if columns and all(column.name == NO_COLUMN for column in columns):
         return Shape(writer.row_description([]), _WithoutColumns(()))
     found = origins(state.session.context, text) if text else ()

@@ -1,6 +1,6 @@
-"""What a client of the PostgreSQL protocol has beside its session: settings, cursors, prepared statements, notices.
+"""This module holds a PostgreSQL client's protocol state: settings, cursors, prepared statements and notices.
 
-Leaves to others: reading and sending messages (`backend.py`), what statements do (`statements`).
+`backend.py` handles the messages, and `statements` implements the statements that act on this state.
 """
 
 from __future__ import annotations
@@ -35,15 +35,15 @@ if TYPE_CHECKING:
     from duckraft.engine.transactions.transaction import Transaction
 
 _HIDDEN = {"warning": ("NOTICE",), **dict.fromkeys(("error", "fatal", "panic"), ("NOTICE", "WARNING"))}
-"""By `client_min_messages`: what the client does not want to know."""
+"""This maps each value of `client_min_messages` to the severities that it suppresses."""
 
 
 class ClientState:
-    """Used by one thread at a time.
+    """A `ClientState` is one client's protocol state. It is used by one thread at a time.
 
-    open_session: makes the client's session, or gives the one that was made. start: the settings that the client
-    sent with its StartupMessage (those of PostgreSQL, without `user`, `database` and `options`). facts: settings that
-    tell who it is, and cannot be set. Raises errors.Error for a value that a setting does not take.
+    `open_session` returns the client's session, opening it if needed. `start` holds the PostgreSQL settings from the
+    StartupMessage, without `user`, `database` and `options`. `facts` holds read-only settings that describe the
+    client's role. Raises errors.Error for an invalid setting value.
     """
 
     def __init__(
@@ -60,14 +60,14 @@ class ClientState:
         self.settings = SessionSettings(database.gateway, lambda: self.session, start or {}, facts or {})
         self.cursors = Cursors(self)
         self.statements: dict[str, Any] = {}
-        """What the client has prepared by the protocol, by name; whoever keeps them there decides what they are."""
+        """These are the protocol-level prepared statements by name. The backend decides their type."""
         self._savepoints: list[tuple[str, Saved]] = []
         self.uses_tables = False
-        """Whether the open transaction has run anything but definitions and questions about PostgreSQL's catalog."""
+        """This is True once the open transaction has run anything but DDL and PostgreSQL catalog queries."""
 
     @property
     def session(self) -> Session:
-        """The client's session, which knows what the client has set."""
+        """Return the client's session, opening it and applying the client's settings on first use."""
         if self._session is None:
             self._session = self._open_session()
             self.settings.tell_session(self._session)
@@ -76,21 +76,21 @@ class ClientState:
 
     @property
     def has_session(self) -> bool:
-        """Whether the session has been opened."""
+        """Return whether the session has been opened."""
         return self._session is not None
 
     @property
     def rounds_numeric(self) -> bool:
-        """Whether a `numeric` without a precision rounds a value that has too many decimals."""
+        """Return whether a `numeric` without a precision rounds a value that has too many decimals."""
         return self.settings.plain(ROUND_NUMERIC) == "on"
 
     @property
     def has_iso_intervals(self) -> bool:
-        """Whether the client wants intervals as ISO 8601 writes them."""
+        """Return whether the client wants intervals in ISO 8601 format."""
         return self.settings.plain("intervalstyle") == "iso_8601"
 
     def styled(self, columns: Sequence[Column]) -> Sequence[Column]:
-        """The columns of a result for their encoders, with the client's style of intervals."""
+        """Return the result columns annotated with the client's interval style, for the encoders."""
         if not self.has_iso_intervals:
             return columns
         return [
@@ -98,16 +98,16 @@ class ClientState:
         ]
 
     def tell(self, notice: Notice) -> None:
-        """Have the client know something, beside the answer to its statement."""
+        """Queue a notice for the client."""
         self.session.context.notices.append(notice)
 
     def resume(self) -> None:
-        """As `Session.resume`, before a statement is prepared. Raises errors.Error."""
+        """Call `Session.resume` if the session is open, before a statement is prepared. Raises errors.Error."""
         if self._session is not None:
             self._session.resume()
 
     def take_notices(self) -> list[Notice]:
-        """What the client is still to be told, of that what it wants to know."""
+        """Remove and return the pending notices, filtered by `client_min_messages`."""
         taken = [] if self._session is None else self._session.take_notices()
         if not taken:
             return taken
@@ -116,23 +116,23 @@ class ClientState:
 
     @property
     def transaction(self) -> Transaction | None:
-        """The transaction that the client has begun, if it is open."""
+        """Return the open explicit transaction, or None."""
         return None if self._session is None else self._session.context.connections.transactions.explicit
 
     @property
     def in_transaction(self) -> bool:
-        """Whether the client has begun a transaction that it has not ended."""
+        """Return whether an explicit transaction is open."""
         return self.transaction is not None
 
     @property
     def savepoints(self) -> int:
-        """How many there are in the open transaction."""
+        """Return the number of savepoints in the open transaction."""
         return len(self._savepoints)
 
     def follow(self, sql: str) -> None:
-        """A statement about transactions has run: cursors and settings follow savepoints. Raises errors.Error."""
+        """Apply a savepoint statement that has just run to cursors and settings. Raises errors.Error."""
         if first_word(sql) not in ("SAVEPOINT", "RELEASE", "ROLLBACK"):
-            return  # BEGIN and COMMIT come often.
+            return  # This saves parsing the frequent BEGIN and COMMIT.
         statement = parse_transaction(sql)
         if isinstance(statement, Savepoint):
             self._savepoints.append((statement.name, self.settings.saved()))
@@ -147,7 +147,7 @@ class ClientState:
                 self.settings.restore(self._savepoints[at][1])
 
     def run(self, sql: str, parameters: Parameters = None, arrow: WantsArrow | None = None) -> Result:
-        """Run a client's text in its session. arrow: as in `Session.execute`. Raises errors.Error."""
+        """Translate and run the client's SQL. `arrow` is passed to `Session.execute`. Raises errors.Error."""
         text = translated(self.session.context, sql)
         self.uses_tables = True
         result = self.session.execute(text, parameters, arrow=arrow)
@@ -157,7 +157,7 @@ class ClientState:
 
     @contextmanager
     def as_one(self) -> Iterator[None]:
-        """The statements of the block are all made or none: in the open transaction, or in one of their own."""
+        """Run the block atomically, in the open transaction or else in a new one."""
         if self.in_transaction:
             yield
             return
@@ -176,16 +176,17 @@ class ClientState:
             self._session.context.connections.transactions.check_usable()
 
     def fail(self, error: Error) -> None:
-        """A statement has failed, wherever: so has the transaction that is open. Raises errors.Error."""
+        """Mark the open transaction as failed, whichever layer raised the error. Raises errors.Error."""
         if self._session is not None and self.in_transaction:
             self._session.context.connections.transactions.fail(error)
 
     @contextmanager
     def defining(self, sql: str) -> Iterator[None]:
-        """While a statement changes definitions. Raises errors.Error.
+        """Run a DDL statement outside the open transaction if that is necessary and safe. Raises errors.Error.
 
-        At REPEATABLE READ no transaction contains those of tables over groups, and many drivers begin one with the
-        first statement of a program. So one that has used no table ends before such a statement, and another goes on.
+        A REPEATABLE READ transaction cannot contain DDL on distributed tables, but many drivers begin a transaction
+        with a program's first statement. So a transaction that has used no table is committed before such DDL, and a
+        new one is begun after it.
         """
         transaction = self.transaction
         if (
@@ -200,7 +201,7 @@ class ClientState:
             yield
         finally:
             self.session.execute(f"BEGIN ISOLATION LEVEL {transaction.isolation.value.upper()} READ WRITE")
-            # To the client it is the same one: its cursors and settings stay.
+            # To the client this is the same transaction, so its cursors and settings stay.
             self._transaction = self.transaction
             self.uses_tables = False
         told = "this DDL statement and the preceding ones were committed: ROLLBACK will not undo them"
@@ -212,21 +213,22 @@ class ClientState:
             or self.session.context.gateway.groups is None
         ):
             return False
-        from duckraft.engine.cluster.distributed.routing import defines_over_groups  # Late: few have groups.
+        # Imported lazily: few databases have groups.
+        from duckraft.engine.cluster.distributed.routing import defines_over_groups
 
-        with suppress(Error):  # Running it says what is wrong.
+        with suppress(Error):  # Executing the statement reports the error.
             return defines_over_groups(self.session.context, Statement(sql))
         return False
 
     def _is_untouched(self, transaction: Transaction) -> bool:
-        """Whether a transaction has seen nothing but PostgreSQL's catalog, so that another has the same snapshot."""
+        """Return whether a transaction has read only PostgreSQL's catalog, so that a new one can replace it."""
         is_plain = transaction.state is State.ACTIVE and not transaction.read_only
         return is_plain and not self.uses_tables and not self._savepoints
 
     def settle(self) -> list[tuple[str, str]]:
-        """To be called after each statement, also one that failed: what must end with its transaction ends.
+        """Clean up if the transaction has ended, and return the changed settings to report to the client.
 
-        Returns the settings that the client must be told of, with their values. Raises errors.Error.
+        Call this after every statement, including a failed one. Raises errors.Error.
         """
         transaction = self.transaction
         before = self._transaction
@@ -243,5 +245,5 @@ class ClientState:
         return self.settings.take_reported()
 
     def close(self) -> None:
-        """The client is gone."""
+        """Close the cursors of a disconnected client."""
         self.cursors.close_all()

@@ -1,9 +1,9 @@
-"""Which message of PostgreSQL's protocol may come when, as a table.
+"""This module is the table-driven state machine of PostgreSQL's protocol.
 
-Promises: no socket and no thread; the same messages and events always lead to the same state. After an error in a
-series of extended messages, the rest of it is skipped up to `Sync`. Messages are read ahead of being handled, so the
-state is looked at when a message is taken, not when it has come.
-Leaves to others: bytes (`reader.py`), what the messages do (`backend.py`), the status of transactions (the session).
+It is deterministic and uses no socket or thread. After an error in the extended protocol, messages are skipped up to
+`Sync`. Messages are read ahead, so the state is checked when a message is handled, not when it arrives.
+
+`reader.py` decodes messages, `backend.py` executes them, and the session tracks the transaction status.
 """
 
 from __future__ import annotations
@@ -39,11 +39,11 @@ from .reader import Reader
 from .writer import negotiate_protocol_version
 
 _NEWEST_MINOR = 2
-"""Version 3.2 differs from 3.0 in the length of the key for cancelling, which this server may choose then."""
+"""Version 3.2 differs from 3.0 in letting the server choose the length of the cancel key."""
 
 
 class State(Enum):
-    """What the server waits for. The text of each is for error messages: "while the server …"."""
+    """A `State` says what the server is waiting for. Its value completes "while the server …" in errors."""
 
     START = "is waiting for a startup packet"
     AUTHENTICATING = "is waiting for authentication"
@@ -56,7 +56,7 @@ class State(Enum):
 
 
 class Event(Enum):
-    """What the server decides, and no message tells."""
+    """An `Event` is a transition caused by the server rather than by a client message."""
 
     LOGGED_IN = "logged in"
     COPYING = "COPY begins"
@@ -116,22 +116,22 @@ ACCEPTED: dict[State, dict[Cause, State]] = {
     },
     State.CLOSED: {},
 }
-"""What may come in each state, and which state it leads to. What is in neither table ends the connection."""
+"""This is the transition table. A message that is neither here nor in `SKIPPED` ends the connection."""
 
 SKIPPED: dict[State, frozenset[type[Message]]] = {
-    # A client that has not heard yet that its COPY has failed goes on sending data.
+    # A client keeps sending data until it learns that its COPY has failed.
     State.READY: frozenset(_COPY_DATA),
     State.EXTENDED: frozenset(_COPY_DATA),
     State.SKIPPING: frozenset({*_SERIES, *_COPY_DATA, Query, FunctionCall}),
-    # Libraries send Sync right behind Execute, before they know that data is asked for; they send another in the end.
+    # Drivers send Sync right after Execute, before they know that COPY data is expected, and again at the end.
     State.COPY_IN: frozenset({Flush, Sync}),
     State.EXTENDED_COPY_IN: frozenset({Flush, Sync}),
 }
-"""What may come in a state as well, and does nothing there."""
+"""These messages are allowed but ignored in each state."""
 
 
 class Conversation:
-    """The course of one client's connection. Bytes come in one thread, messages are taken in another, one at a time."""
+    """A `Conversation` tracks one connection's state. One thread feeds it bytes; another takes messages serially."""
 
     def __init__(self, max_message_bytes: int = 256 << 20) -> None:
         self.state = State.START
@@ -140,10 +140,10 @@ class Conversation:
         self.receive = self._reader.feed
 
     def take(self, message: Message) -> bool:
-        """Whether to do what the message asks for; False to pass it over. Called just before it would be done.
+        """Advance the state for a message about to be handled. Return False if the message must be skipped.
 
-        Raises errors.Error if the connection has to end: the message may not come now, or is no message. A message
-        whose frame was sound is taken like a good one of its class: doing it is to fail with what is wrong with it.
+        Raises errors.Error if the connection must end, because the message is out of order or its framing is invalid. A
+        malformed message with valid framing counts as a message of its class, and handling it raises its error.
         """
         kind: type[Message] = type(message)
         if kind is Malformed:
@@ -163,9 +163,9 @@ class Conversation:
         )
 
     def negotiate(self, message: StartupMessage) -> bytes:
-        """Agree on a version. What to send about it, which is nothing to a client that asks for what there is."""
+        """Choose the protocol version. Return NegotiateProtocolVersion, or no bytes if the request is supported."""
         unknown = [name for name in message.parameters if name.startswith("_pq_.")]
-        # There is no version 3.1: who asks for it means something else than this server.
+        # There is no version 3.1, so a request for it gets 3.0.
         self.minor_version = _NEWEST_MINOR if message.minor >= _NEWEST_MINOR else 0
         if message.minor == self.minor_version and not unknown:
             return b""
@@ -173,29 +173,29 @@ class Conversation:
 
     @property
     def cancel_key_bytes(self) -> int:
-        """How long the key for cancelling may be in the version agreed on."""
+        """Return the length of the cancel key in the negotiated version."""
         return 32 if self.minor_version >= _NEWEST_MINOR else 4
 
     @property
     def is_between_messages(self) -> bool:
-        """Whether no message has come in part."""
+        """Return whether no partial message is buffered."""
         return self._reader.is_between_messages
 
     def started(self) -> None:
-        """The client has logged in."""
+        """Record that the client has logged in."""
         self._reader.authenticated()
         self._happened(Event.LOGGED_IN)
 
     def failed(self) -> None:
-        """What a message asked for has failed. In a series of extended messages, those up to Sync are passed over."""
+        """Record that a message has failed. In the extended protocol, messages up to Sync are then skipped."""
         self._happened(Event.FAILED)
 
     def copy_in(self) -> None:
-        """The client is asked for the data of COPY."""
+        """Enter copy-in mode."""
         self._happened(Event.COPYING)
 
     def copied(self) -> None:
-        """COPY takes no more data, whether it has worked or not."""
+        """Leave copy-in mode, whether or not the COPY succeeded."""
         self._happened(Event.COPIED)
 
     def _happened(self, event: Event) -> None:
@@ -206,7 +206,7 @@ class Conversation:
             self.state = following
 
     def _meant(self, message: Malformed) -> type[Message]:
-        """The class that a malformed message was meant to be of. Raises its error if that is not known."""
+        """Return the intended class of a malformed message, or raise its error if the class is unknown."""
         if message.of is None:
             self.state = State.CLOSED
             raise message.error

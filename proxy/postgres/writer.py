@@ -1,8 +1,7 @@
-"""What a server of PostgreSQL's protocol says, as bytes: one function a message.
+"""This module encodes the backend messages of PostgreSQL's protocol, with one function per message.
 
-Promises: pure functions, so that what they give may be kept and sent again; no text can break a message's frame, since
-NULs are taken out of it.
-Leaves to others: the bytes of values (`values`), when to say what (`backend.py`).
+The functions are pure, so their results may be cached. NULs are removed from text, so no text can break the framing.
+`values` encodes values, and `backend.py` decides what to send.
 """
 
 from __future__ import annotations
@@ -16,12 +15,12 @@ from duckraft.engine.errors import Error, Notice, OperationalError, ProgrammingE
 from duckraft.engine.lazy import dataclass
 
 ACCEPTED = b"S"
-"""The answer to `SslRequest` before TLS begins. `GssRequest` is always refused."""
+"""This reply accepts an `SslRequest`. A `GssRequest` is always refused."""
 REFUSED = b"N"
 
 MAX_COLUMNS = 32_767
 _MAX_MESSAGE_BYTES = (1 << 30) - 1
-"""The longest message that clients take."""
+"""Clients accept no longer message."""
 
 _length = struct.Struct("!i").pack
 _field = struct.Struct("!IhIhih").pack
@@ -31,10 +30,11 @@ Severity = Literal["ERROR", "FATAL", "PANIC", "WARNING", "NOTICE", "DEBUG", "INF
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """A column of a result.
+    """A `Field` describes a result column in RowDescription.
 
-    table_oid, column: where it comes from; 0 where not from one column of a table. type_length: bytes of a value, -1 if
-    that varies. type_modifier: such as the precision of a decimal, -1 for none. format: 0 for text, 1 for binary.
+    `table_oid` and `column` identify the source column, or are 0. `type_length` is a value's size in bytes, or -1 if it
+    varies. `type_modifier` holds, for example, a decimal's precision, or is -1. `format` is 0 for text and 1 for
+    binary.
     """
 
     name: str
@@ -47,49 +47,49 @@ class Field:
 
 
 def authentication_ok() -> bytes:
-    """The client is who it says."""
+    """Encode AuthenticationOk."""
     return b"R\0\0\0\x08\0\0\0\0"
 
 
 def authentication_sasl(mechanisms: Sequence[str]) -> bytes:
-    """The client is to log in by one of these mechanisms."""
+    """Encode AuthenticationSASL, which offers these mechanisms."""
     return _message(b"R", b"\0\0\0\x0a" + b"".join(map(_text, mechanisms)) + b"\0")
 
 
 def authentication_sasl_continue(data: bytes) -> bytes:
-    """What the mechanism has to say next."""
+    """Encode AuthenticationSASLContinue with the mechanism's challenge."""
     return _message(b"R", b"\0\0\0\x0b" + data)
 
 
 def authentication_sasl_final(data: bytes) -> bytes:
-    """What the mechanism has to say last, with `authentication_ok` behind it."""
+    """Encode AuthenticationSASLFinal, which precedes `authentication_ok`."""
     return _message(b"R", b"\0\0\0\x0c" + data)
 
 
 def negotiate_protocol_version(minor: int, unknown_options: Sequence[str]) -> bytes:
-    """The server speaks 3.`minor`, and does not know these `_pq_.` options."""
+    """Encode NegotiateProtocolVersion with version 3.`minor` and the unrecognized `_pq_.` options."""
     # PostgreSQL's documentation says that the minor version is sent; servers send, and clients read, the whole one.
     body = struct.pack("!HHi", 3, minor, len(unknown_options)) + b"".join(map(_text, unknown_options))
     return _message(b"v", body)
 
 
 def parameter_status(name: str, value: str) -> bytes:
-    """A setting that clients follow has this value now."""
+    """Encode ParameterStatus, which reports a setting's current value."""
     return _message(b"S", _text(name) + _text(value))
 
 
 def backend_key_data(process_id: int, key: bytes) -> bytes:
-    """What a `CancelRequest` for this connection has to hold."""
+    """Encode BackendKeyData, which holds the credentials for a `CancelRequest`."""
     return _message(b"K", _length(process_id) + key)
 
 
 def ready_for_query(status: bytes) -> bytes:
-    """The server waits. status: b"I" outside of a transaction, b"T" in one, b"E" in one that has failed."""
+    """Encode ReadyForQuery. `status` is I when idle, T in a transaction, and E in a failed transaction."""
     return b"Z\0\0\0\x05" + status
 
 
 def row_description(fields: Sequence[Field]) -> bytes:
-    """The columns of the rows that follow. Raises ProgrammingError if there are more than the protocol can count."""
+    """Encode RowDescription. Raises ProgrammingError if the columns exceed the protocol's limit."""
     if len(fields) > MAX_COLUMNS:
         raise ProgrammingError(
             f"{len(fields)} columns exceed the PostgreSQL protocol limit of {MAX_COLUMNS}",
@@ -113,17 +113,17 @@ def row_description(fields: Sequence[Field]) -> bytes:
 
 @lru_cache(64)
 def command_complete(tag: str) -> bytes:
-    """A statement is done; its tag is such as `SELECT 3`."""
+    """Encode CommandComplete with a tag such as `SELECT 3`."""
     return _message(b"C", _text(tag))
 
 
 def empty_query() -> bytes:
-    """In place of `command_complete`, for a text without a statement."""
+    """Encode EmptyQueryResponse, which replaces `command_complete` for an empty query."""
     return b"I\0\0\0\x04"
 
 
 def error_response(error: Error, severity: Severity = "ERROR") -> bytes:
-    """What went wrong."""
+    """Encode ErrorResponse."""
     return _report(
         b"E",
         severity,
@@ -149,57 +149,57 @@ def notice_response(
     detail: str | None = None,
     hint: str | None = None,
 ) -> bytes:
-    """What a user should know, though nothing failed."""
+    """Encode NoticeResponse."""
     return _report(b"N", severity, sqlstate, message, detail, hint, None)
 
 
 def parameter_description(type_oids: Sequence[int]) -> bytes:
-    """The types of a statement's parameters."""
+    """Encode ParameterDescription."""
     return _message(b"t", struct.pack(f"!H{len(type_oids)}I", len(type_oids), *type_oids))
 
 
 def parse_complete() -> bytes:
-    """The statement is prepared."""
+    """Encode ParseComplete."""
     return b"1\0\0\0\x04"
 
 
 def bind_complete() -> bytes:
-    """The portal is made."""
+    """Encode BindComplete."""
     return b"2\0\0\0\x04"
 
 
 def close_complete() -> bytes:
-    """The statement or the portal is forgotten."""
+    """Encode CloseComplete."""
     return b"3\0\0\0\x04"
 
 
 def no_data() -> bytes:
-    """In place of `row_description`, for what gives no rows."""
+    """Encode NoData, which replaces `row_description` for a statement that returns no rows."""
     return b"n\0\0\0\x04"
 
 
 def portal_suspended() -> bytes:
-    """There may be more rows than `Execute` has asked for."""
+    """Encode PortalSuspended, which says that `Execute` has reached its row limit."""
     return b"s\0\0\0\x04"
 
 
 def copy_in_response(format: int, columns: int) -> bytes:  # noqa: A002  (the protocol's word)
-    """The client may send the data of COPY FROM. format: 0 for text and CSV, 1 for binary."""
+    """Encode CopyInResponse. `format` is 0 for text and CSV, and 1 for binary."""
     return _copy_response(b"G", format, columns)
 
 
 def copy_out_response(format: int, columns: int) -> bytes:  # noqa: A002  (the protocol's word)
-    """The data of COPY TO follows. format: 0 for text and CSV, 1 for binary."""
+    """Encode CopyOutResponse. `format` is 0 for text and CSV, and 1 for binary."""
     return _copy_response(b"H", format, columns)
 
 
 def copy_data(data: bytes) -> bytes:
-    """A piece of the data of COPY TO."""
+    """Encode CopyData."""
     return _message(b"d", data)
 
 
 def copy_done() -> bytes:
-    """All of the data of COPY TO has been sent."""
+    """Encode CopyDone."""
     return b"c\0\0\0\x04"
 
 
@@ -208,7 +208,7 @@ def _copy_response(kind: bytes, format: int, columns: int) -> bytes:  # noqa: A0
 
 
 def _violated(violated: Violated) -> Iterable[tuple[bytes, str | None]]:
-    """The fields that say what a row would violate."""
+    """Return the error fields that identify a violated constraint."""
     schema = "public" if violated.schema.lower() == "main" else violated.schema
     return (
         (b"s", schema),

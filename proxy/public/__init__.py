@@ -1,10 +1,10 @@
 """duckraft: DuckDB that scales out and survives failure.
 
-`connect()` is the way in for Python programs, to a database in this process and to one on a server. It is imported on
-first use, so that `import duckraft` costs nothing for a caller that only wants the version. So is what the module
-`duckdb` has, by the same names: `sql()` and the other functions, expressions, classes of errors.
+`connect()` is the entry point for Python programs, for both embedded and remote databases. The package also mirrors the
+`duckdb` module under the same names: `sql()` and the other functions, expressions and exception classes. Everything is
+imported on first use, so `import duckraft` is cheap for a caller that only needs the version.
 
-This directory is installed as `duckraft` itself. It lies in `proxy/` because `connect()` also takes URLs.
+This directory is installed as `duckraft` itself. It is in `proxy/` because `connect()` also accepts URLs.
 """
 
 from typing import TYPE_CHECKING, Any
@@ -43,7 +43,7 @@ def __getattr__(name: str) -> Any:
         from duckraft.engine.admin import strategies
 
         return getattr(strategies, name)
-    # Python asks for a package here before it imports it, and tools ask for all sorts of private names.
+    # Python looks up a subpackage here before importing it, and tools probe for many private names.
     if name.startswith("_") or name in _PACKAGES:
         raise AttributeError(f"module 'duckraft' has no attribute {name!r}")
     from duckraft.engine.dbapi.members import member
@@ -60,10 +60,10 @@ def __dir__() -> list[str]:
 def _connect(
     path: Any = None, read_only: bool = False, config: Any = None, *, autocommit: bool = True, **options: Any
 ) -> Any:
-    """Open the database in a directory, one in memory if no path is given, or one on a server.
+    """Connect to a database in a directory, on a server, or in memory if no path is given.
 
-    path: a directory, or a URL such as `duckraft://ada@db.example.org:5433`. The other arguments are those of
-    `duckraft.engine.dbapi.connect`; options: for a database in this process. Raises duckraft.Error.
+    `path` is a directory or a URL such as `duckraft://ada@db.example.org:5433`. The other arguments are those of
+    `duckraft.engine.dbapi.connect`, and `options` applies only to an embedded database. Raises duckraft.Error.
     """
     from duckraft.engine import dbapi
 

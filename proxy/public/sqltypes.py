@@ -1,4 +1,4 @@
-"""`duckraft.sqltypes`: the types of `duckdb.sqltypes`, the very same objects."""
+"""`duckraft.sqltypes` re-exports the type objects of `duckdb.sqltypes`."""
 
 from typing import Any
 

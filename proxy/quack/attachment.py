@@ -1,10 +1,10 @@
-"""One client's session, from its log-in to its end, over however many sockets its requests come.
+"""This module manages a Quack client's session, whose requests may arrive on any number of sockets.
 
-To the server it is a connection like those of other protocols, which has a place, is listed, killed and drained. It
-has no socket, and its messages are jobs: whatever needs the engine's session is one, and they run in turn.
-Promises: every job is answered, at the latest when the session has ended. A client that has gone silent loses its
-session, and with it its transaction and locks.
-Leaves to others: what requests ask for (`conversation.py`), their sockets (`connection.py`).
+The server treats it like any other connection: it takes a slot, and can be listed, killed and drained. It has no
+socket. Its messages are jobs, which run serially and do all work that needs the engine's session.
+
+Every job is answered, at the latest when the session ends. A client that goes silent loses its session, and with it its
+transaction and locks. `conversation.py` handles the requests, and `connection.py` their sockets.
 """
 
 from __future__ import annotations
@@ -35,30 +35,30 @@ PROTOCOL = "quack"
 
 _AGAIN = "Run DETACH, then ATTACH again."
 
-# Version 1 has no lease: nothing tells a user who thinks from a process that was killed.
+# Version 1 has no lease, so an idle user cannot be told from a killed process.
 _IDLE_IN_TRANSACTION = "10min"
 _LOSES_PLACE_S = 600.0
-"""After so long without a request it makes way, if all places are taken."""
+"""After this long without a request, a version 1 session may be evicted if all slots are taken."""
 _IDLE_S = 12 * 3600.0
 
 _READING_S = 2.0
-"""A client that has asked for rows so lately is waited for when the server stops."""
+"""On shutdown, the server waits for a client that has requested rows this recently."""
 _CANCEL_AGAIN_S = 0.02
-"""A cancel has no effect while a statement is between two steps: then it is repeated."""
+"""A cancel has no effect while a statement is between two steps, so it is repeated at this interval."""
 _NOT_FOR_QUACK = ("client_encoding", "dialect")
-"""Settings of a user or of the server that a session does not begin with: a DuckDB prints its own SQL."""
+"""A Quack session does not inherit these user or server settings, because DuckDB generates its own SQL."""
 
 
 @dataclass(slots=True, eq=False)
 class Purpose:
-    """What several jobs are for, and are cancelled with."""
+    """A `Purpose` groups jobs so that they can be canceled together."""
 
     is_cancelled: bool = False
 
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Job:
-    """Work for the session's worker. outcome: gets what it returns or raises."""
+    """A `Job` is work for the session's worker. `outcome` receives its result or exception."""
 
     work: Callable[[], Any]
     purpose: Purpose
@@ -66,9 +66,9 @@ class Job:
 
 
 class Attachment(Connection[Job]):
-    """Methods are for the event loop, unless they say otherwise.
+    """An `Attachment` is a Quack session. Its methods run on the event loop unless they say otherwise.
 
-    lease_s: for how long it lives without any message; None in version 1.
+    `lease_s` is how long it survives without any message, or None in version 1.
     """
 
     protocol = PROTOCOL
@@ -82,9 +82,9 @@ class Attachment(Connection[Job]):
         self.listening = listening
         self.address = address
         self.over: asyncio.Future[Error] = server.loop.create_future()
-        """Done when the session is closed: what a client is told that comes then."""
+        """This future resolves when the session closes, to the error that later requests receive."""
         self.has_rows_open: Callable[[], bool] = lambda: False
-        """Whether the client is still to fetch or to send some."""
+        """This callback returns whether the client still has rows to fetch or send."""
         self._application = application
         self._lease_s = lease_s
         self._access = server.database.gateway.access
@@ -97,10 +97,10 @@ class Attachment(Connection[Job]):
         self._running: Job | None = None
         self._running_lock = threading.Lock()
 
-    # Its life.
+    # Lifecycle.
 
     async def log_in(self, token: Token) -> None:
-        """Begin the session. Raises errors.Error, and then it is over."""
+        """Authenticate the client and start the session. Raises errors.Error, which ends the session."""
         refused = self.server.joined(self)
         if refused is not None:
             raise refused
@@ -112,7 +112,7 @@ class Attachment(Connection[Job]):
         self._let_in()
 
     def _log_in(self, token: Token) -> None:
-        """In the worker."""
+        """Authenticate and admit the client. This runs in the worker."""
         must_prove, log_ins = self._access.has_users, self.server.log_ins
         try:
             if must_prove:
@@ -143,21 +143,21 @@ class Attachment(Connection[Job]):
             raise OperationalError("Authentication failed", sqlstate=error.sqlstate, hint=hint) from None
 
     def client(self) -> Client:
-        """For whom the session works."""
+        """Return the description of the client for its session."""
         return Client(self._user, self.protocol, self.address, self._application, identity=self._identity)
 
     def initial_settings(self) -> Mapping[str, str]:
-        """What the session begins with."""
+        """Return the settings that the session starts with."""
         own = {"idle_in_transaction_session_timeout": _IDLE_IN_TRANSACTION} if self._lease_s is None else {}
         settings = {**own, **self.server.settings_of(self._user)}
         return {name: value for name, value in settings.items() if name not in _NOT_FOR_QUACK}
 
     def renew_lease(self) -> None:
-        """A message of the client has come."""
+        """Record that a message has arrived from the client."""
         self._silent_s = 0.0
 
     def count_request(self, change: int) -> None:
-        """One more request is being answered that uses the session, or one less."""
+        """Adjust the number of in-flight requests that use the session by `change`."""
         self._requests += change
         self.last_used_at, self.is_heard = time.monotonic(), True
         if self._retiring and not self.lost:
@@ -165,47 +165,47 @@ class Attachment(Connection[Job]):
 
     @property
     def is_busy(self) -> bool:
-        """Whether a request is being answered."""
+        """Return whether a request is being answered."""
         return self._requests > 0 or super().is_busy
 
     def is_under_way(self) -> bool:
-        """Also while rows are being fetched or sent. Any thread may ask."""
+        """Return whether work is in progress, including fetching or sending rows. This is thread-safe."""
         is_reading = self.has_rows_open() and time.monotonic() - self.last_used_at < _READING_S
         return self._requests > 0 or is_reading or super().is_under_way()
 
     def watch(self) -> None:
-        """End it if its client seems gone."""
+        """End the session if its client seems to be gone."""
         if self.lost:
             return
         if self._retiring:
             self.retire()
         idle_s = time.monotonic() - self.last_used_at
         if self._lease_s is None:
-            # The server takes the place of one that it has not heard.
+            # The server may evict a connection whose `is_heard` is False.
             self.is_heard = self.is_busy or self.in_transaction or idle_s < _LOSES_PLACE_S
             if idle_s > _IDLE_S and not self.is_busy:
                 self.expire()
-        # By sweeps and not by the clock: while this process stands still, it hears no heartbeats either.
+        # Count sweeps rather than clock time, because a stalled process receives no heartbeats either.
         elif self._silent_s >= self._lease_s and self._is_logged_in:
             self._end(OperationalError("Connection heartbeat lease expired", sqlstate="08006", hint=_AGAIN))
         self._silent_s += SWEEP_S
 
     def refuse(self, error: Error) -> None:
-        """Keep why it ends, for whoever asks next. Any thread may call it."""
+        """Record why the session ends, for the client's next request. This is thread-safe."""
         self._why = OperationalError(error.message, sqlstate=error.sqlstate, hint=error.hint or _AGAIN)
 
     def abort(self) -> None:
-        """End it now."""
+        """End the session immediately."""
         self.connection_lost(None)
 
     def _close(self) -> None:
         self.connection_lost(None)
 
     def ended(self) -> None:
-        """It is over. In the worker."""
+        """Close the engine's session and fail the pending jobs. This runs in the worker."""
         try:
             if self.has_session:
-                self.session.close()  # Before anybody is told so.
+                self.session.close()  # Close the session before reporting that it has ended.
         finally:
             self.server.loop.call_soon_threadsafe(self._tell_end)
 
@@ -215,10 +215,10 @@ class Attachment(Connection[Job]):
         for job in list(self._jobs):
             self._settle(job, None, self._why)
 
-    # Its jobs.
+    # Jobs.
 
     def call(self, work: Callable[[], T], purpose: Purpose | None = None) -> asyncio.Future[T]:
-        """Have work done in the session's worker, behind what was given before."""
+        """Queue work for the session's worker, and return a future of its result."""
         job = Job(work, purpose or Purpose(), self.server.loop.create_future())
         self._jobs.add(job)
         if self.over.done():
@@ -228,7 +228,7 @@ class Attachment(Connection[Job]):
         return job.outcome
 
     def handle(self, message: Job) -> None:
-        """Do a job. In the worker. Raises ConnectionLost."""
+        """Run a job in the worker. Raises ConnectionLost."""
         found, failure = None, None
         with self._running_lock:
             self._running = message
@@ -245,13 +245,13 @@ class Attachment(Connection[Job]):
         self.server.loop.call_soon_threadsafe(self._settle, message, found, failure)
 
     def check_cancelled(self) -> None:
-        """Raise QueryCanceledError if the job that runs is wanted no more. In the worker."""
+        """Raise QueryCanceledError if the running job was canceled. This runs in the worker."""
         if self._running is not None and self._running.purpose.is_cancelled:
             raise interrupted()
 
     def interrupt(self, purpose: Purpose) -> None:
-        """Stop the job that runs, if it has this purpose."""
-        # It does not end, and the next one does not begin, until it was cancelled.
+        """Interrupt the running job if it belongs to `purpose`."""
+        # The lock keeps the job from ending, and the next from starting, until the cancel is delivered.
         with self._running_lock:
             if self._running is None or self._running.purpose is not purpose:
                 return
@@ -269,7 +269,7 @@ class Attachment(Connection[Job]):
 
 
 def invalid_id() -> OperationalError:
-    """For a request of a session that is not there, in the words that clients know."""
+    """Return the error for an unknown session ID, in the wording that clients recognize."""
     return OperationalError(
         "Invalid connection id",
         sqlstate="08003",

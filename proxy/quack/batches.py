@@ -1,8 +1,8 @@
-"""The rows of one statement on their way to a client that asks for many batches at once. In the event loop.
+"""This module buffers a statement's result batches for a client that fetches many concurrently.
 
-Promises: batch n is the same whenever it is asked for, until it is acknowledged. Few are made beyond those that were
-asked for, and none while too much is not acknowledged. Who waits for one needs no thread.
-Leaves to others: making a batch (`rows.py`), in which thread (`attachment.py`).
+It runs on the event loop, so waiting for a batch needs no thread. A batch can be fetched repeatedly until it is
+acknowledged. Only a few batches are prefetched, and none while too many bytes are unacknowledged. `rows.py` produces
+the batches, in the worker of `attachment.py`.
 """
 
 from __future__ import annotations
@@ -15,33 +15,33 @@ from duckraft.engine.errors import OperationalError
 from .wire import Chunk
 
 _AHEAD = 2
-"""So many are made while those before them travel."""
+"""This many batches are prefetched while earlier ones are in transit."""
 KEPT_BYTES = 256 << 20
-"""As DuckDB's own server. A client acknowledges with the request that it sends for each batch that it has used."""
+"""This limits unacknowledged bytes, as in DuckDB's server. Each fetch acknowledges the batches consumed."""
 
 
 class Batches:
-    """Numbered from 1."""
+    """`Batches` holds the result batches of one statement, numbered from 1."""
 
     def __init__(self) -> None:
         self.count = 0
-        """How many were made."""
+        """This counts the batches produced so far."""
         self._kept: dict[int, list[Chunk]] = {}
         self._kept_bytes = 0
         self._asked = 0
         self._given: set[int] = set()
-        """Those of the kept ones that the client has got."""
+        """These buffered batches have been delivered to the client."""
         self._is_whole = False
         self._failure: Exception | None = None
         self._changed = asyncio.Event()
 
     @property
     def is_done(self) -> bool:
-        """Whether the client has got all that it will ever get."""
+        """Return whether all batches have been delivered or the statement has failed."""
         return self._failure is not None or (self._is_whole and len(self._given) == len(self._kept))
 
     async def fill(self, make: Callable[[], Awaitable[tuple[list[Chunk], bool]]]) -> None:
-        """Have batches made as they are wanted. make: gives the next one, and whether it is the last; it may raise."""
+        """Produce batches on demand. `make` returns the next batch and whether it is the last, or raises."""
         while not self._is_whole:
             while self._failure is None and not self._has_room():
                 await self._changed.wait()
@@ -50,7 +50,7 @@ class Batches:
             self.add(*await make())
 
     def add(self, chunks: list[Chunk], is_last: bool) -> None:
-        """One more is there, unless it has no chunks."""
+        """Append a batch unless `chunks` is empty, and record whether the result is complete."""
         if self._failure is not None:
             return
         if chunks:
@@ -61,13 +61,13 @@ class Batches:
         self._tell()
 
     def fail(self, error: Exception) -> None:
-        """Whoever asks from now on, or waits, gets this error or an earlier one."""
+        """Fail all current and future fetches with `error`, or with an earlier error if there is one."""
         self._failure = self._failure or error
         self._kept.clear()
         self._tell()
 
     async def numbered(self, index: int) -> list[Chunk]:
-        """A batch, once it is there; no chunks if there are fewer. Raises what the rows have failed with."""
+        """Wait for batch `index` and return it, or no chunks if it is past the end. Raises the statement's error."""
         self._asked = max(self._asked, index)
         self._tell()
         while index > self.count and not self._is_whole and self._failure is None:
@@ -84,14 +84,14 @@ class Batches:
         return self._kept[index]
 
     async def following(self) -> tuple[int, list[Chunk]]:
-        """The first batch that nobody has asked for, and its number. It is given out once."""
+        """Return the number and chunks of the next unrequested batch, and release it."""
         index = self._asked + 1
         chunks = await self.numbered(index)
         self._free([index] if chunks else [])
         return index, chunks
 
     def acknowledge(self, last: int) -> None:
-        """The client has all batches up to this one, as far as it has got them."""
+        """Release the delivered batches up to and including number `last`."""
         self._free([index for index in self._given if index <= last])
 
     def _free(self, indexes: list[int]) -> None:

@@ -1,9 +1,10 @@
-"""What one client knows of the catalog: its two questions at ATTACH, and the tables as they were then.
+"""This module answers a client's two catalog queries at ATTACH, and remembers the tables that it was sent.
 
-Quack has no version of the catalog. A client reads and writes by the positions of the columns that it has learned, and
-does not survive values of other types than it expects. Promises: a table that has changed since is refused; the oid
-of a schema is the same on every node, and after a restart.
-Leaves to others: the text of a table (`tables.py`). Other queries of `duckdb_tables()` and the like are the engine's.
+Quack has no catalog version. A client reads and writes by cached column positions, and crashes on values of unexpected
+types, so access to a table that has since changed is rejected. A schema's OID is the same on every node and across
+restarts.
+
+`tables.py` generates the table definitions. The engine answers other queries of `duckdb_tables()` and the like.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ from duckraft.engine.types import quote_string
 
 from .tables import IN_SCHEMAS, SCHEMAS, Key, ToldTable, read_tables
 
-# Builds differ in blanks, and in conditions behind what stands here.
+# Client builds differ in whitespace, and in the conditions that follow these prefixes.
 _ASKS_SCHEMAS = re.compile(r"\s*WITH\s+RECURSIVE\s+schema_tree\s.*\bduckdb_schemas\(\)", re.DOTALL)
 _ASKS_TABLES = re.compile(
     r"\s*SELECT\s+schema_(?:oid|name),\s*sql,\s*'table'\s+FROM\s+duckdb_tables\(\).*\bduckdb_views\(\)",
@@ -32,29 +33,29 @@ _OID_BYTES = 6
 
 
 class ClientCatalog:
-    """Used in the session's worker. Methods raise errors.Error."""
+    """A `ClientCatalog` tracks one client's cached catalog, in the session's worker. Methods raise errors.Error."""
 
     def __init__(self, session: Session, version: int) -> None:
         self._session = session
         self._version = version
         self.was_asked = False
-        """Whether the client keeps a catalog at all, as a DuckDB does that has attached."""
+        """This is True once the client has fetched the catalog, as DuckDB does at ATTACH."""
         self._told: dict[Key, ToldTable] = {}
         self._current: dict[Key, tuple[int, ToldTable | None]] = {}
-        """Tables as they were when last looked at, and the version of the catalog then."""
+        """This caches each table's latest definition, with the catalog version at which it was read."""
 
     def answer(self, sql: str) -> Result | None:
-        """The result of one of the questions that a client asks by itself; None for another statement."""
+        """Answer one of the client's automatic catalog queries, or return None for any other statement."""
         if _ASKS_TABLES.match(sql):
             return self._list_tables(sql)
         return self._over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
 
     def find(self, name: Sequence[str]) -> ToldTable | None:
-        """The table that a client means by a name, if it was told one. Version 1 leaves schemas out."""
+        """Return the table that the client has cached under `name`, or None. Version 1 omits the schema."""
         folded = tuple(part.lower() for part in name)
         found = [table for key, table in self._told.items() if key[-len(folded) :] == folded]
         if len(name) == 1 and self._version > 1:
-            return None  # Its user has written that, and means what the session's path says.
+            return None  # The user wrote this name, so the session's search path resolves it.
         if len(found) > 1:
             raise NotSupportedError(
                 f'table name "{name[-1]}" is ambiguous: it exists in several schemas, and DuckDB 1.5 does '
@@ -64,25 +65,26 @@ class ClientCatalog:
         return found[0] if len(found) == 1 else None
 
     def check_readable(self, table: ToldTable) -> None:
-        """Refuse a table whose columns are not what the client believes."""
+        """Raise an error if the table's columns differ from those that the client has cached."""
         now = self._now(table.key)
         if now is None or now.shape != table.shape:
             raise changed(table)
 
     def check_writable(self, table: ToldTable) -> None:
-        """Refuse one whose columns or defaults are not."""
+        """Raise an error if the table's columns or defaults differ from those that the client has cached."""
         now = self._now(table.key)
         if now is None or now.columns != table.columns:
             raise changed(table)
 
     def exists(self, key: Key) -> bool:
-        """Whether there is such a table now."""
+        """Return whether the table currently exists."""
         return self._now(key) is not None
 
     def learn(self, key: Key, *, was_there: bool) -> None:
-        """The client has made or dropped a table, and believes its own statement without asking.
+        """Record that the client has created or dropped a table, and has updated its cache from its own statement.
 
-        was_there: whether IF NOT EXISTS has made nothing. It keeps what it knew then, or else believes what is not so.
+        `was_there` means that IF NOT EXISTS created nothing. The client then keeps its cached definition or, lacking
+        one, assumes a definition that may be wrong.
         """
         now = self._now(key)
         if now is None:
@@ -110,7 +112,7 @@ class ClientCatalog:
         tables = read_tables(self._session, self._version)
         views = self._ask(f"SELECT schema_name, view_name FROM duckdb_views() {IN_SCHEMAS}")
         if self._version == 1:
-            # It reads a table without naming its schema, but a view with it.
+            # A version 1 client omits the schema when it reads a table, but not when it reads a view.
             counts = Counter(name for _, name in tables)
             namesakes = [key for key in tables if counts[key[1]] > 1 and key[0] != "main"]
             views += [(table.schema, table.name) for table in map(tables.pop, namesakes)]
@@ -124,13 +126,13 @@ class ClientCatalog:
         result = self._over(sql, relations)
         rows = result.fetchall()
         self.was_asked = True
-        answered = {row[1] for row in rows}  # It may have asked for some only.
+        answered = {row[1] for row in rows}  # The client may have asked for only some tables.
         kept = {key: table for key, table in self._told.items() if key in tables}
         self._told = kept | {key: table for key, table in tables.items() if table.sql in answered}
         return Result(result.columns, result.tag, rows=rows)
 
     def _over(self, sql: str, relations: dict[str, str]) -> Result:
-        """Run a query with relations in the place of `duckdb_tables()` and its like, by their last words."""
+        """Run a query with `duckdb_tables()` and the like replaced by `relations`, keyed by the name's suffix."""
         text = _FUNCTION.sub(lambda call: relations.get(call[1], call[0]), sql)
         return self._session.execute(text, written=sql)
 
@@ -139,7 +141,7 @@ class ClientCatalog:
 
 
 def changed(table: ToldTable) -> OperationalError:
-    """That a client has to ask for the catalog again."""
+    """Return the error that tells a client to reload its catalog."""
     return OperationalError(
         f"table {table.full_name} has changed since the client cached its columns",
         sqlstate="55000",
@@ -148,7 +150,10 @@ def changed(table: ToldTable) -> OperationalError:
 
 
 def _relation(selected: str, names: str, rows: Sequence[Sequence[str]]) -> str:
-    """A sub-query of rows that begin with a schema, before which its oid is put. names: of that, and of the texts."""
+    """Return a VALUES subquery of `rows`, each prefixed with the OID of the schema in its first column.
+
+    `names` lists the column names, including the OID's.
+    """
     blank = [""] * names.count(",")
     values = ", ".join(
         f"({_oid(row[0])}::BIGINT, {', '.join(map(quote_string, row))})" for row in rows or [blank]

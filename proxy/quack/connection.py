@@ -1,9 +1,12 @@
-"""One socket of a Quack client: HTTP requests, one after the other, each of which is a message of some session.
+"""This module serves one socket of a Quack client: sequential HTTP requests, each a message of some session.
 
-Promises: a request that was read is answered, and as Quack does it: errors too have the status 200. Only who names a
-session may send much. Passwords and ids of sessions are taken only where nobody can read along. Where there are no
-users, no page in a browser gets in. Sockets are bounded in number, and take none of the places for sessions.
-Leaves to others: sessions (`sessions.py`), what they are asked (`conversation.py`).
+- Every request that is read gets a response. As Quack requires, errors also have status 200.
+- Only a request that names a session may be large.
+- Passwords and session IDs are accepted only over encrypted or local connections.
+- While there are no users, requests from web pages are rejected.
+- Sockets are limited in number, and do not take connection slots.
+
+`sessions.py` manages the sessions, and `conversation.py` handles their requests.
 """
 
 from __future__ import annotations
@@ -30,11 +33,11 @@ if TYPE_CHECKING:
     from ..server import Server
 
 _KEEP_ALIVE_S = 300.0
-"""A client that uses a socket again in the moment in which it is closed loses its request."""
+"""Idle sockets stay open this long, because a client that reuses one just as it closes loses its request."""
 _SMALL_BYTES = 64 << 10
-"""Of a request of nobody's session; and what is read ahead."""
+"""This limits both a request without a session and the read-ahead buffer."""
 _HANDSHAKE = 0x16
-"""The first byte of TLS."""
+"""A TLS handshake begins with this byte."""
 
 _MESSAGE = ("Content-Type", "application/vnd.duckdb")
 _TEXT = ("Content-Type", "text/plain")
@@ -49,7 +52,7 @@ _GREETING = (
 
 
 class _Shared:
-    """What the sockets of a server share."""
+    """`_Shared` holds the state that all Quack sockets of a server share."""
 
     def __init__(self, server: Server) -> None:
         self.sessions = Sessions(server)
@@ -58,7 +61,7 @@ class _Shared:
         server.at_end.append(self._close)
 
     async def _close(self) -> None:
-        """The sessions have ended: let the last answers out, and hang up."""
+        """Flush the last responses and close all sockets, after the sessions have ended."""
         tasks = [one.leave() for one in list(self.sockets)]
         if tasks:
             await asyncio.wait(tasks, timeout=1.0)
@@ -67,7 +70,7 @@ class _Shared:
 
 
 class QuackConnection(asyncio.Protocol):
-    """`server` makes them, and the event loop calls them."""
+    """A `QuackConnection` is the asyncio protocol of one HTTP socket."""
 
     protocol: ClassVar[str] = PROTOCOL
     is_whole_session: ClassVar[bool] = False
@@ -93,10 +96,10 @@ class QuackConnection(asyncio.Protocol):
         self._transport: asyncio.Transport
         self._task: asyncio.Task[None] | None = None
 
-    # What the event loop calls.
+    # asyncio callbacks.
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """asyncio: the client is there."""
+        """Start serving a new socket. At the limit, evict an idle socket or reject this one."""
         self._transport = cast("asyncio.Transport", transport)
         peer = transport.get_extra_info("peername")
         if isinstance(peer, tuple):
@@ -112,7 +115,7 @@ class QuackConnection(asyncio.Protocol):
             self._task = asyncio.create_task(self._serve())
 
     def data_received(self, data: bytes) -> None:
-        """asyncio: bytes have come."""
+        """Buffer received bytes, and pause reading if there are too many or TLS may be starting."""
         self.listening.received_bytes += len(data)
         self._unread.append(data)
         self._unread_bytes += len(data)
@@ -121,15 +124,15 @@ class QuackConnection(asyncio.Protocol):
             self._transport.pause_reading()
 
     def pause_writing(self) -> None:
-        """asyncio: the client reads slowly."""
+        """Delay the next request while the client reads slowly."""
         self._writable.clear()
 
     def resume_writing(self) -> None:
-        """asyncio: it has read again."""
+        """Continue, now that the write buffer has drained."""
         self._writable.set()
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
-        """asyncio: the client is gone."""
+        """Unregister the socket and cancel its request."""
         self._shared.crowd.leave(self)
         self._shared.sockets.discard(self)
         if self._task is not None:
@@ -138,14 +141,14 @@ class QuackConnection(asyncio.Protocol):
             self._gone.set_result(None)
 
     def leave(self) -> asyncio.Future[None]:
-        """Hang up behind the answer that is under way, if one is. Done when the socket is closed."""
+        """Close the socket after the current response, and return a future that resolves once it is closed."""
         self._is_leaving = True
         if not self._is_answering:
             self._transport.close()
         return self._gone
 
     def abort(self) -> None:
-        """Hang up now."""
+        """Close the socket immediately."""
         self._transport.abort()
         self.connection_lost(None)
 
@@ -187,7 +190,7 @@ class QuackConnection(asyncio.Protocol):
         return found is not None
 
     async def _await_bytes(self) -> None:
-        """Raises TimeoutError."""
+        """Wait until unread bytes are available. Raises TimeoutError."""
         if not self._unread:
             self._has_come.clear()
             if not self._transport.is_closing():
@@ -202,11 +205,11 @@ class QuackConnection(asyncio.Protocol):
                 self._http.receive_data(data)
             self._unread, self._unread_bytes = [], 0
             if not self._transport.is_closing():
-                self._transport.resume_reading()  # Also while it is answered: a client that leaves must be seen.
+                self._transport.resume_reading()  # Keep reading during the response, to notice a disconnect.
         return cast("h11.Event", event)
 
     async def _read(self, body: bytearray, most: int) -> bool:
-        """Read on in a request until it has more than so many bytes; whether it has ended before."""
+        """Read the request body until it ends or exceeds `most` bytes. Return whether it stayed within the limit."""
         while len(body) <= most and self._http.their_state is h11.SEND_BODY:
             event = await self._next_event()
             if isinstance(event, h11.Data):
@@ -214,7 +217,7 @@ class QuackConnection(asyncio.Protocol):
         return len(body) <= most
 
     async def _serve_one(self) -> bool:
-        """Answer a request; whether another may follow."""
+        """Answer one request, and return whether the socket can be reused."""
         request = await self._next_event()
         if not isinstance(request, h11.Request):
             return False
@@ -237,7 +240,7 @@ class QuackConnection(asyncio.Protocol):
             case _:
                 self._respond(HTTPStatus.NOT_FOUND, [_TEXT], b"")
         self._is_answering = False
-        # A client that is cut off while it sends never reads why.
+        # Drain the request, because a client that is cut off while sending never reads the error.
         while not await self._read(bytearray(), _SMALL_BYTES):
             pass
         async with asyncio.timeout(_KEEP_ALIVE_S):
@@ -248,7 +251,7 @@ class QuackConnection(asyncio.Protocol):
         size = sum(map(len, body))
         sized = [*headers, ("Content-Length", str(size))]
         head = self._http.send(h11.Response(status_code=status.value, reason=status.phrase, headers=sized))
-        # h11 only counts, and takes anything that has a length. To join the pieces would copy all rows.
+        # h11 only counts bytes, so it accepts any object with a length. Joining the pieces would copy all rows.
         if size:
             self._http.send_with_data_passthrough(h11.Data(cast("bytes", range(size))))
         self._http.send(h11.EndOfMessage())
@@ -262,7 +265,7 @@ class QuackConnection(asyncio.Protocol):
     # Quack.
 
     async def _answer(self, body: bytearray) -> list[wire.Bytes]:
-        """The answer to the message that begins so, in pieces."""
+        """Read the rest of the message that starts with `body`, and return the pieces of its response."""
         sessions, version = self._shared.sessions, 1
         try:
             self._check_private()

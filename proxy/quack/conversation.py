@@ -1,8 +1,8 @@
-"""What the requests of one session ask for. In the event loop, where many of them wait at the same time.
+"""This module handles the requests of one Quack session on the event loop, where many can wait concurrently.
 
-Promises: a statement's rows stay until they are fetched or cancelled, whatever runs behind it in version 3; so many
-statements stay open at most. A client that stops reading rows keeps its transaction.
-Leaves to others: the session and its worker (`attachment.py`), what statements do (`running.py`).
+In version 3, a statement's rows stay available until they are fetched or canceled, whatever runs after it. At most
+`MOST_OPEN` statements stay open. A client that stops reading rows keeps its transaction. `attachment.py` manages the
+session and its worker, and `running.py` executes statements.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ T = TypeVar("T")
 log = logging.getLogger("duckraft.quack")
 
 _INLINE_ROWS = 24_576
-"""Where the client does not say, as DuckDB's own server."""
+"""A PREPARE response includes this many rows by default, as in DuckDB's server."""
 MOST_OPEN = 16
 _UPLOADS = 4
 _UUID_BITS = 126
@@ -43,25 +43,25 @@ _SMALL_BYTES = 16 << 10
 
 @dataclass(slots=True, eq=False)
 class Query(Purpose):
-    """One PREPARE, until its rows are gone. rows: only the worker touches them. streams: by their ids."""
+    """A `Query` is the state of one PREPARE. Only the worker uses `rows`; `streams` is keyed by stream ID."""
 
     batches: Batches = field(default_factory=Batches)
     rows: Rows | None = None
     streams: dict[str, Stream] = field(default_factory=dict)
     arrived: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when all streams have ended, or never will."""
+    """This event is set when all upload streams have ended or been abandoned."""
     has_given_rows: bool = False
     failure: Exception | None = None
 
 
 class Conversation:
-    """The requests of a session that has logged in."""
+    """A `Conversation` handles the requests of an authenticated session."""
 
     def __init__(self, attachment: Attachment, version: int) -> None:
         self.attachment = attachment
         self.version = version
         self.uploads = asyncio.Semaphore(_UPLOADS)
-        """Held while a large request is read and answered: the others stay in the network."""
+        """This limits how many large requests are read at once. The rest wait in the network buffers."""
         self._queries: dict[int, Query] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         attachment.has_rows_open = lambda: any(
@@ -81,8 +81,8 @@ class Conversation:
         attachment.listening.statements += 1
 
     async def answer(self, kind: Kind, body: bytes) -> wire.Response:
-        """The answer to a request. Raises errors.Error. Cancelling it cancels a statement that it has begun."""
-        if kind is Kind.HEARTBEAT_REQUEST:  # It is no use of the session, which may be idle for too long.
+        """Return the response to a request. Canceling the call cancels its statement. Raises errors.Error."""
+        if kind is Kind.HEARTBEAT_REQUEST:  # A heartbeat must not reset the session's idle timeout.
             return await self._answer(wire.decode_request(body, self.version))
         self.attachment.count_request(1)
         try:
@@ -147,13 +147,15 @@ class Conversation:
         return wire.PrepareResponse(rows.types, rows.names, not rows.is_over, chunks, uuid)
 
     def _open(self, key: int) -> Query:
-        """Make room for one more."""
+        """Register a new query, releasing finished ones and evicting one if the limit is reached."""
         if key in self._queries:
             self._close(self._queries.pop(key), result_closed())
         for query in self._queries.values():
-            if query.batches.is_done:  # No client acknowledges the last ones. It may still ask for the end.
+            # Clients never acknowledge the last batches, but may still fetch the end.
+            if query.batches.is_done:
                 query.batches.acknowledge(query.batches.count)
-            elif self.version == 1 and query.rows is not None:  # It does not say when it has rows enough.
+            elif self.version == 1 and query.rows is not None:
+                # A version 1 client does not say when it stops reading.
                 self._close(query, result_closed())
         if len(self._queries) >= MOST_OPEN:
             done = (old for old, query in self._queries.items() if query.batches.is_done)
@@ -178,7 +180,7 @@ class Conversation:
         outcome = self.attachment.call(begin, query)
         try:
             return await asyncio.shield(outcome)
-        except asyncio.CancelledError:  # Its socket is gone.
+        except asyncio.CancelledError:  # The request's socket has closed.
             is_commit = request.sql.strip("; \n").upper() == "COMMIT"
             if not is_commit:
                 self._cancel(query, is_meant=True)
@@ -186,7 +188,7 @@ class Conversation:
             raise
 
     def _note_unheard(self, query: Query, failure: BaseException | None, is_commit: bool) -> None:
-        """Nobody has got the answer to a statement. A client cannot ask again what became of its COMMIT."""
+        """Close a query whose response was lost. Log a COMMIT's outcome, since the client cannot ask for it."""
         self._close(query, result_closed())
         if is_commit:
             attachment = self.attachment
@@ -209,7 +211,7 @@ class Conversation:
         if self.version == 1:
             index, chunks = await batches.following()
         else:
-            # A client acknowledges the batch that it asks for, if that is the count of its INSERT.
+            # When it fetches the row count of an INSERT, a client acknowledges the very batch that it requests.
             batches.acknowledge(min(request.ack_index, request.batch_index - 1))
             index, chunks = request.batch_index, await batches.numbered(request.batch_index)
         query.has_given_rows = True
@@ -217,7 +219,7 @@ class Conversation:
             wire.FetchResponse(chunks, index) if chunks else wire.FetchResponse(total_batches=batches.count)
         )
 
-    # Statements that read rows of the client.
+    # Statements that read uploaded rows.
 
     async def _begin_fed(
         self, query: Query, sql: str, calls: Sequence[Call]
@@ -275,23 +277,23 @@ class Conversation:
         if all(one.has_ended for one in query.streams.values()):
             query.arrived.set()
 
-    # Ends.
+    # Cancellation and cleanup.
 
     def _cancel(self, query: Query, *, is_meant: bool) -> None:
-        """Have a statement end. What has run to its end all the same tells that, and not that it was cancelled.
+        """Cancel a statement. If it completes anyway, it reports its result rather than the cancellation.
 
-        is_meant: whether somebody wants it stopped; else the client may only have rows enough.
+        `is_meant` marks an explicit request to stop. Otherwise the client may simply have read enough rows.
         """
         if query.rows is not None or (query.streams and not query.arrived.is_set()):
             self._close(query, interrupted())
         query.is_cancelled = True
-        # To stop what makes the next batch would fail the session's transaction, and its last statement.
+        # Interrupting the next batch would fail the session's transaction and its latest statement.
         has_others = any(one is not query and not one.batches.is_done for one in self._queries.values())
         if is_meant or not query.has_given_rows or not (has_others or self.attachment.in_transaction):
             self.attachment.interrupt(query)
 
     def _close(self, query: Query, why: Exception) -> None:
-        """Give up all that a statement holds; who asks for it gets this error, or an earlier one."""
+        """Release a statement's resources. Later requests for it get the error `why`, or an earlier one."""
         if query.failure is not None:
             return
         was_done = query.batches.is_done
@@ -314,7 +316,7 @@ class Conversation:
                 stream.close()
 
     def _spawn(self, query: Query, work: Coroutine[Any, Any, None]) -> None:
-        """Go on with a statement behind the answer to its PREPARE."""
+        """Continue a statement in the background after its PREPARE has been answered."""
 
         async def run() -> None:
             try:
@@ -327,7 +329,7 @@ class Conversation:
         task.add_done_callback(self._tasks.discard)
 
     def _beside(self, work: Callable[[], T]) -> asyncio.Future[T]:
-        """Have work done that needs no session, and so does not wait for its statements."""
+        """Run work that needs no session in a separate worker, so that it does not wait for statements."""
         done: Future[T] = Future()
 
         def run() -> None:

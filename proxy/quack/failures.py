@@ -1,7 +1,7 @@
-"""Our errors as a client of Quack raises them.
+"""This module converts duckraft errors to Quack error responses.
 
-Quack has no place for an SQLSTATE, a detail or a hint, so they stand in the text. Promises: no kind is one that makes a
-client give up its attachment or its database (`FATAL`, `INTERNAL`).
+Quack has no fields for an SQLSTATE, detail or hint, so they go into the message. The exception types `FATAL` and
+`INTERNAL` are never used, because they make a client invalidate its attachment or database.
 """
 
 from __future__ import annotations
@@ -31,12 +31,12 @@ _KINDS = {
     "53200": "Out of Memory",
     "57014": "INTERRUPT",
 }
-"""DuckDB's kinds of exceptions, by an SQLSTATE or else by its class."""
+"""This maps an SQLSTATE, or else its class, to DuckDB's exception type."""
 _OTHER_KIND = "Invalid Input"
 
 
 def error_response(error: Exception) -> ErrorResponse:
-    """What tells a client of an error. One that is not ours is a bug, and is logged."""
+    """Return the response for an error. An exception that is not a duckraft error is a bug, and is logged."""
     if not isinstance(error, (Error, RecursionError)):
         log.error("unexpected error while handling a request", exc_info=error)
     error = as_error(error)
@@ -56,12 +56,12 @@ def _outlook(error: Error) -> str:
 
 
 def interrupted() -> QueryCanceledError:
-    """How a statement ends that was cancelled, in the words that clients know."""
+    """Return the error for a canceled statement, in the wording that clients recognize."""
     return QueryCanceledError("Interrupted: query was cancelled")
 
 
 def result_closed() -> ProgrammingError:
-    """For who asks for rows that are no more, in the words that clients know."""
+    """Return the error for fetching from a closed result, in the wording that clients recognize."""
     return ProgrammingError(
         "Result has been closed",
         sqlstate="24000",

@@ -1,6 +1,6 @@
-"""A few rows of a client as the parameters of an INSERT, which takes a tenth of the time that loading Arrow does.
+"""This module converts a few uploaded rows to INSERT parameters, which is ten times faster than loading Arrow.
 
-Promises: only values that are the same in Python as in DuckDB go this way.
+Only values that Python represents exactly take this path.
 """
 
 from __future__ import annotations
@@ -25,20 +25,20 @@ _PLAIN = (INTEGER_TYPES - {"HUGEINT", "UHUGEINT"}) | {
 
 
 def values_of(chunk: ReadChunk) -> list[list[Any]] | None:
-    """The values of each column; None if they are many, or one of them would change."""
+    """Return each column's Python values, or None if there are too many rows or a value would change."""
     if chunk.rows > _MOST_ROWS or any(
         kind.sql.partition("(")[0] not in _PLAIN or kind.children for kind in chunk.types
     ):
         return None
     try:
         columns = [column.to_pylist() for column in chunk.batch.columns]
-    except (OverflowError, ValueError):  # A year that Python does not have.
+    except (OverflowError, ValueError):  # A year is outside Python's range.
         return None
     return columns if all(_stays(value) for column in columns for value in column) else None
 
 
 def _stays(value: object) -> bool:
-    """Whether DuckDB takes it for what it is: not NaN for NULL, nor Python's first and last day for infinities."""
+    """Return whether a value binds unchanged. NaN would become NULL, and Python's extreme dates infinite."""
     if isinstance(value, datetime.date):
         return datetime.MINYEAR < value.year < datetime.MAXYEAR
     return not isinstance(value, float) or math.isfinite(value)

@@ -1,7 +1,7 @@
-"""The answer of a statement as chunks, read in the session's worker.
+"""This module reads a statement's result as Quack chunks, in the session's worker.
 
-Promises: every answer has a column, as clients demand; a batch is about as large whatever its rows are.
-Leaves to others: who asks for which batch when (`batches.py`), the bytes of chunks (`wire`).
+Every result has at least one column, as clients require. Batches have about the same byte size whatever their rows
+contain. `batches.py` schedules the batches, and `wire` encodes the chunks.
 """
 
 from __future__ import annotations
@@ -17,21 +17,22 @@ from . import wire
 from .wire import Chunk, LogicalType
 
 BATCH_BYTES = 4 << 20
-"""Each batch is a request, and for most clients a socket: with 1 MiB these take a fifth of a scan's time."""
+"""Each batch costs a request and usually a socket. At 1 MiB, that overhead is a fifth of a scan's time."""
 _MOST_BYTES_AT_ONCE = 256 << 20
-"""Of an answer that the client wants whole."""
+"""This limits a result that the client requests in a single response."""
 _READ_ROWS = 16_384
 
 COUNT = Column("Count", "BIGINT")
 _SUCCESS = Column("Success", "BOOLEAN")
 _COUNTING = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "COPY", "SELECT", "CREATE")
-"""How the tags of statements begin that DuckDB answers with a count."""
+"""DuckDB returns a row count for statements whose tags start with these words."""
 
 
 class Rows:
-    """Columns, and rows that are still to be read. Methods may block, and raise errors.Error.
+    """`Rows` holds a result's columns and unread rows. Methods may block, and raise errors.Error.
 
-    read: gives chunks of up to so many more rows, and none at the end. may_wait: whether that can take time now.
+    `read` returns chunks of up to the given number of rows, and none at the end. `may_wait` returns whether `read`
+    could block.
     """
 
     def __init__(
@@ -52,11 +53,11 @@ class Rows:
 
     @property
     def is_over(self) -> bool:
-        """Whether it is known that all rows were given out."""
+        """Return whether all rows are known to have been returned."""
         return self._has_ended and not self._ahead
 
     def first(self, rows: int | None) -> list[Chunk]:
-        """Chunks of about so many rows; None for all. `is_over` is right behind it, unless none were wanted."""
+        """Return chunks of about `rows` rows, or all if None. `is_over` is then exact unless `rows` is 0."""
         if rows is None:
             found = self._take(_MOST_BYTES_AT_ONCE)
             if self._has_more():
@@ -72,7 +73,7 @@ class Rows:
         return found
 
     def batch(self) -> list[Chunk]:
-        """The next chunks; none at the end."""
+        """Return the chunks of the next batch, or an empty list at the end."""
         found = self._take(BATCH_BYTES)
         if not self._may_wait():
             self._has_more()
@@ -95,9 +96,9 @@ class Rows:
 
 
 def rows_of(result: Result, version: int, *, is_counted: bool = False) -> Rows:
-    """What a client is answered for a result, which is closed with it. Raises errors.Error.
+    """Wrap a result as `Rows`, which takes over closing it. Raises errors.Error.
 
-    is_counted: whether the client was promised a count, if the result has no columns.
+    `is_counted` means that the client expects a row count if the result has no columns.
     """
     if not result.columns:
         result.close()
@@ -113,12 +114,12 @@ def rows_of(result: Result, version: int, *, is_counted: bool = False) -> Rows:
 
 
 def success(version: int) -> Rows:
-    """The answer of a statement that has nothing to tell."""
+    """Return the empty result of a statement that has no rows or count."""
     return rows_of(Result([_SUCCESS], ""), version)
 
 
 def nulls(count: int) -> Rows:
-    """So many rows of one BOOLEAN that is NULL: how a client has the rows of a table counted."""
+    """Return `count` rows of one NULL BOOLEAN, which is how a client counts a table's rows."""
     kind = wire.logical_type("BOOLEAN")
 
     def read(most: int) -> list[Chunk]:

@@ -1,7 +1,7 @@
-"""What the statements of one client do in its session. In the session's worker.
+"""This module executes a Quack client's statements, in the session's worker.
 
-Promises: a scan has the types that the client was told, or fails. A COMMIT that has not committed fails.
-Leaves to others: messages, threads and cancelling (`attachment.py`), the statements themselves (the engine).
+A scan either has the types that the client has cached or fails. A COMMIT that rolls back fails. `attachment.py` handles
+threads and cancellation.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ if TYPE_CHECKING:
 
 _BEGIN = "BEGIN TRANSACTION"
 _ENDS = ("COMMIT", "ROLLBACK")
-"""As clients write them by themselves."""
+"""Clients generate these statements in exactly this spelling."""
 _FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
-# As DuckDB prints them. In version 1 there stands before a schema the name under which it has attached the database.
+# These match DDL as DuckDB prints it. Version 1 prefixes a schema with the name of the attached database.
 _DEFINES = re.compile(
     r"(?:CREATE (?:OR REPLACE )?|DROP )(?P<kind>TABLE|VIEW)(?P<if_new> +IF NOT EXISTS)? .*;", re.DOTALL
 )
@@ -48,14 +48,14 @@ _MAKES_SCHEMA = re.compile(
     r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
 )
 _OVERTAKEN = frozenset({"57P03", "55000", "40001"})
-"""What a statement fails with when its primary is lost, or its table moves."""
+"""A statement fails with these SQLSTATEs when its primary is lost or its table moves."""
 _ARRIVED = quote_identifier(HANDED_IN)
 
 
 class Runner:
-    """Methods may block, and raise errors.Error.
+    """A `Runner` executes one session's statements. Methods may block, and raise errors.Error.
 
-    before: called ahead of each statement, with whether it has to wait while the server is paused.
+    `before` is called ahead of each statement, with whether it must wait while the server is paused.
     """
 
     def __init__(self, session: Session, version: int, before: Callable[[bool], None]) -> None:
@@ -64,12 +64,12 @@ class Runner:
         self._before = before
         self._catalog = ClientCatalog(session, version)
         self._owes_begin = False
-        """Whether the client believes in a transaction that has not begun here."""
+        """This is True while the client's BEGIN has been acknowledged but deferred."""
 
     def run(self, sql: str, *, is_clients_own: bool) -> Rows:
-        """Run the statements of a text; the answer is that of the first with columns, or else of the last.
+        """Run a script, and return the result of its first statement with columns, or else of its last.
 
-        is_clients_own: whether it may be one that a client has added to those of its user.
+        `is_clients_own` means that the client library, rather than the user, may have generated the SQL.
         """
         if is_clients_own and self._passes_over(sql):
             return success(self._version)
@@ -89,7 +89,7 @@ class Runner:
         return rows_of(first, self._version)
 
     def append(self, request: AppendRequest) -> None:
-        """Insert the rows of a client of version 1."""
+        """Insert the rows that a version 1 client has appended."""
         self._enter(StatementKind.INSERT)
         chunk = request.chunk
         name = (request.schema, request.table) if request.schema else (request.table,)
@@ -113,7 +113,7 @@ class Runner:
         self._session.execute(sql, parameters, written=sql).close()
 
     def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
-        """Types and names of the answer to a statement whose streams are still to come."""
+        """Return the result types and names of a statement whose streams have not arrived yet."""
         if (table := self._table_filled(sql, calls)) is not None:
             self._catalog.check_writable(table)
             columns = None
@@ -125,13 +125,13 @@ class Runner:
         return [wire.logical_type(one.type) for one in columns], [one.name for one in columns]
 
     def run_fed(self, sql: str, calls: Sequence[Call], streams: Mapping[str, Stream]) -> Rows:
-        """Run a statement all of whose streams have come."""
+        """Run a statement whose upload streams have all arrived."""
         self._enter(StatementKind.INSERT)
         stream = streams[calls[0].stream_id]
         if (table := self._table_filled(sql, calls)) is not None:
             text = _filling(table, self._given(table, stream.types, stream.count, stream.nulls), stream.types)
             return rows_of(self._load(text, stream.reader), self._version)
-        # Rows that are handed in can be read once, and only while the statement starts.
+        # Rows passed to `execute` can be read only once, and only while the statement starts.
         with ExitStack() as made:
             names = {key: self._keep(one, at, made) for at, (key, one) in enumerate(streams.items())}
             text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
@@ -139,23 +139,23 @@ class Runner:
         return rows_of(result, self._version, is_counted=True)
 
     def _keep(self, stream: Stream, number: int, made: ExitStack) -> str:
-        """Put a stream into a temporary table, until `made` ends; its name."""
+        """Copy a stream into a temporary table that `made` will drop, and return the table's name."""
         name = quote_identifier(f"rows of the client {number}")
         rows = _arrived(stream.types, stream.names)
         self._send(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
 
         def drop() -> None:
-            with suppress(Error):  # A transaction that has failed takes it away by itself.
+            with suppress(Error):  # A failed transaction drops the table on rollback.
                 self._send(f"DROP TABLE temp.{name}").close()
 
         made.callback(drop)
         return name
 
     def _passes_over(self, sql: str) -> bool:
-        """Whether this is a BEGIN that can wait, or the end of a transaction that never began.
+        """Return whether to skip `sql`: a BEGIN that can be deferred, or the end of a deferred transaction.
 
-        Clients put one around each read, which on a replica would take it to the primary. Under READ COMMITTED a read
-        before the first change sees the same without.
+        Clients wrap every read in a transaction, which would move it from a replica to the primary. Under READ
+        COMMITTED, a read before the first write sees the same data without one.
         """
         if self._owes_begin:
             self._owes_begin = sql not in _ENDS
@@ -165,7 +165,7 @@ class Runner:
         return self._owes_begin
 
     def _enter(self, kind: StatementKind) -> None:
-        """A statement of this kind is about to run."""
+        """Prepare to run a statement, first issuing a deferred BEGIN unless the statement is a query."""
         self._before(kind not in RUN_WHILE_PAUSED)
         if self._owes_begin and kind is not StatementKind.QUERY:
             self._send(_BEGIN).close()
@@ -176,14 +176,14 @@ class Runner:
         table = None if scan is None else self._catalog.find(scan.table)
         if scan is not None and table is not None:
             return self._scan(table, scan)
-        # In version 1 nothing tells a client's own definitions from its user's, but that they come in a transaction.
+        # In version 1, client-generated DDL differs from the user's only in arriving inside a transaction.
         may_be_printed = self._version > 1 or self._owes_begin or self._session.in_transaction
         if is_clients_own and may_be_printed and self._catalog.was_asked:
             return rows_of(self._execute_printed(sql), self._version)
         return rows_of(self._execute(in_own_words(sql)), self._version)
 
     def _execute_printed(self, sql: str) -> Result:
-        """Run what may be a definition that a client has printed, and in which it believes from now on."""
+        """Run SQL that may be client-generated DDL, and track its effect on the client's cached catalog."""
         if self._version == 1 and (found := _MAKES_SCHEMA.fullmatch(sql)):
             return self._execute(found[1] + found[2])
         if not (found := _DEFINES.fullmatch(sql)):
@@ -207,7 +207,7 @@ class Runner:
         kind = StatementKind.INSERT if begins_as_write(sql) else classify(sql).kind
         self._enter(kind)
         result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
-        self._session.take_notices()  # Quack has no place for them.
+        self._session.take_notices()  # Quack cannot carry notices.
         if result.tag == "ROLLBACK" and significant(sql)[0].upper in ("COMMIT", "END"):
             raise OperationalError(
                 "the transaction was rolled back because one of its statements failed", sqlstate="25P02"
@@ -231,7 +231,7 @@ class Runner:
         return rows
 
     def _table_filled(self, sql: str, calls: Sequence[Call]) -> ToldTable | None:
-        """The table, if this is the INSERT by which a client sends rows that it has made for all columns."""
+        """Return the target table if `sql` is the client-generated INSERT of complete rows, or else None."""
         found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
         name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
         return None if name is None else self._catalog.find(name)
@@ -239,7 +239,7 @@ class Runner:
     def _given(
         self, table: ToldTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
     ) -> list[ToldColumn]:
-        """The columns that take values of the rows which a client has made for all of a table's."""
+        """Return the columns for which the client's complete rows actually supply values."""
         self._catalog.check_writable(table)
         if len(types) != len(table.columns):
             raise changed(table)
@@ -252,7 +252,7 @@ class Runner:
         return given
 
     def _load(self, sql: str, rows: Callable[[], pa.RecordBatchReader]) -> Result:
-        """Run an INSERT of rows that are handed in. The engine, which has them once, cannot try that again itself."""
+        """Insert uploaded rows, retrying once if that is safe. The engine cannot, as it reads the rows only once."""
         try:
             return self._send(sql, rows())
         except OperationalError as error:
@@ -262,12 +262,12 @@ class Runner:
         return self._send(sql, rows())
 
     def _send(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
-        """Run a statement that was written here, in DuckDB's dialect whatever the session's is."""
+        """Run internally generated SQL in DuckDB's dialect, whatever the session's dialect is."""
         return self._session.execute(sql, rows=rows, arrow=wire.wants_arrow, written=sql)
 
 
 def _drain(result: Result) -> None:
-    """Have a statement run to its end whose rows nobody gets."""
+    """Run a statement to completion, discarding its rows."""
     try:
         while result.streaming and (
             next(result.batches(), None) if result.comes_as_arrow else result.fetchmany()
@@ -278,7 +278,7 @@ def _drain(result: Result) -> None:
 
 
 def _filling(table: ToldTable, given: Sequence[ToldColumn], types: Sequence[LogicalType]) -> str:
-    """The INSERT of some columns of the rows that are handed in, which have all of the table's."""
+    """Return the INSERT of the `given` columns from uploaded rows that have all of the table's columns."""
     source = _arrived(types, [column.name for column in table.columns])
     if len(given) == len(types):
         return f"INSERT INTO {table.full_name} {source}"
@@ -290,7 +290,7 @@ def _names(columns: Sequence[ToldColumn]) -> str:
 
 
 def _arrived(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:
-    """The query for the rows that are handed in."""
+    """Return the query that selects the uploaded rows."""
     return (
         f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_ARRIVED}"
     )
@@ -302,7 +302,7 @@ def _without_rows(row: LogicalType) -> str:
 
 
 def _with_relations(sql: str, calls: Sequence[Call], relations: Sequence[str]) -> str:
-    """The text with a relation in the place of each call."""
+    """Return `sql` with each stream call replaced by its relation."""
     for call, relation in reversed(list(zip(calls, relations, strict=True))):
         sql = sql[: call.start] + relation + sql[call.end :]
     return sql

@@ -1,8 +1,7 @@
-"""The sessions of a server's Quack clients, by their ids. In the event loop.
+"""This module tracks a server's Quack sessions by ID. It runs on the event loop.
 
-Promises: an id cannot be guessed, since it is all that a request has to show. A client whose session has ended is told
-why, once.
-Leaves to others: logging in (`attachment.py`), what a session is asked (`conversation.py`).
+An ID is unguessable, since it is a request's only credential. A client whose session has ended is told the reason once.
+`attachment.py` authenticates clients, and `conversation.py` handles their requests.
 """
 
 from __future__ import annotations
@@ -32,31 +31,31 @@ _APPLICATION_CHARACTERS = 64
 
 _SYSTEM = "osx" if sys.platform == "darwin" else sys.platform
 PLATFORM = f"{_SYSTEM}_{'arm64' if platform.machine() in ('arm64', 'aarch64') else 'amd64'}"
-"""As DuckDB calls it."""
+"""This is the platform's name in DuckDB's notation."""
 
 
 class Sessions:
-    """Those of one server, at all its listeners."""
+    """`Sessions` holds the Quack sessions of one server, across all its listeners."""
 
     def __init__(self, server: Server) -> None:
         self._server = server
         self._open: dict[str, Conversation] = {}
         self._ended: BoundedCache[str, tuple[int, Error]] = BoundedCache(_REMEMBERED_ENDS)
-        """The version of each, and why it has ended."""
+        """This remembers each ended session's protocol version and the reason it ended."""
 
     def find(self, connection_id: str) -> Conversation | None:
-        """The session of this id, whose lease is renewed."""
+        """Return the session with this ID and renew its lease, or return None."""
         found = self._open.get(connection_id)
         if found is not None:
             found.attachment.renew_lease()
         return found
 
     def why_missing(self, connection_id: str) -> tuple[int, Error]:
-        """What a client is told whose session is not there, and in which version: every client reads version 1."""
+        """Return the protocol version and error for a missing session. The default is 1, which all clients read."""
         return self._ended.pop(connection_id, None) or (1, invalid_id())
 
     async def open(self, request: wire.ConnectionRequest, listening: Listening, address: str) -> bytes:
-        """Let a client log in; the answer. Raises errors.Error."""
+        """Authenticate a client, open its session and return the encoded response. Raises errors.Error."""
         version = common_version(request)
         lease_s = min(request.lease_s or _LEASE_S, _LONGEST_LEASE_S) if version > 1 else None
         application = request.duckdb_version[:_APPLICATION_CHARACTERS]
@@ -73,7 +72,7 @@ class Sessions:
 
 
 def common_version(request: wire.ConnectionRequest) -> int:
-    """The latest that both speak. Raises NotSupportedError."""
+    """Return the newest protocol version that both sides support. Raises NotSupportedError."""
     common = [one for one in wire.VERSIONS if request.min_version <= one <= request.max_version]
     if not common:
         known = " and ".join(map(str, wire.VERSIONS))

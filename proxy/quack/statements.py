@@ -1,12 +1,12 @@
-"""Statements in the forms that get past a client's parser, or that a client prints, as duckraft has them.
+"""This module translates the statement forms that a DuckDB client can parse or print into duckraft's syntax.
 
     CALL duckraft('any statement')
     CREATE TABLE t (…) PARTITIONED BY (k) WITH (shards = 4, colocate_with = 'other')
     CREATE TABLE t (…) WITH (reference = true)
     ALTER TABLE t SET (shards = 8)        ALTER TABLE t SET PARTITIONED BY (k)
 
-Promises: no text changes its meaning to DuckDB, and any other stays as it is.
-Leaves to others: what the clauses mean, and what is wrong with them (`duckraft.engine.parser.clauses`).
+No statement that DuckDB could run changes its meaning, and other text is left as it is.
+`duckraft.engine.parser.clauses` interprets and validates the resulting clauses.
 """
 
 from __future__ import annotations
@@ -30,14 +30,14 @@ _MAY_DIFFER = re.compile(r"(?is)\s*(?:--|/\*|(?:call|from)\s+duckraft\b|create\b
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """How a client reads a table. positions: of its columns, from 1; none where it only counts rows."""
+    """A `Scan` is a client's table scan. `positions` are one-based columns, and empty if it only counts rows."""
 
     table: tuple[str, ...]
     positions: tuple[int, ...]
 
 
 def parse_scan(sql: str) -> Scan | None:
-    """The scan that a text is; None if it is another statement."""
+    """Parse a client-generated table scan, or return None for any other statement."""
     found = _SCAN.fullmatch(sql)
     if found is None:
         return None
@@ -47,14 +47,14 @@ def parse_scan(sql: str) -> Scan | None:
 
 
 def whole_name(text: str) -> tuple[str, ...] | None:
-    """The parts of the name that a text is; None if it is more."""
+    """Return the parts of a qualified name, or None if `text` is anything but one name."""
     lexemes = significant(text)
     found = name_at(lexemes, 0)
     return found[0] if found is not None and found[1] == len(lexemes) else None
 
 
 def in_own_words(sql: str) -> str:
-    """What one statement is to duckraft. Raises ProgrammingError."""
+    """Translate one statement to duckraft's syntax. Raises ProgrammingError."""
     if _MAY_HAVE_PARENTHESES.search(sql):
         sql = _without_parentheses(sql)
     if not _MAY_DIFFER.match(sql):
@@ -72,9 +72,9 @@ def in_own_words(sql: str) -> str:
 
 
 def _without_parentheses(sql: str) -> str:
-    """With blanks for those that DuckDB prints around the VALUES of an INSERT, and around a lambda.
+    """Blank out the parentheses that DuckDB prints around an INSERT's VALUES and around a lambda.
 
-    With them the engine would take the rows for a query's, and not see that a statement needs only one shard.
+    With them, the engine would treat the rows as a query, and miss that a statement needs only one shard.
     """
     lexemes = significant(sql)
     said = [lexeme.upper or lexeme.text for lexeme in lexemes] + [";"]
@@ -139,7 +139,7 @@ def _step_over_name(words: Words) -> bool:
 
 
 def _parenthesis(sql: str, words: Words) -> str:
-    """Step over a parenthesis if one comes next; its text."""
+    """Consume a parenthesized group and return its text, or an empty string if none comes next."""
     opening = words.next
     if opening is None or opening.text != "(":
         return ""
@@ -155,14 +155,14 @@ def _partitioning(sql: str, words: Words) -> list[str]:
 
 
 def _has_options(words: Words, word: str) -> bool:
-    """Whether this word comes next, with a parenthesis that begins with an option of ours."""
+    """Return whether `word` comes next, followed by a list that starts with a duckraft table option."""
     ahead = words.lexemes[words.index : words.index + 3]
     said = [(lexeme.string or lexeme.identifier).lower() for lexeme in ahead]
     return len(said) == 3 and said[:2] == [word.lower(), "("] and said[2] in _OPTIONS
 
 
 def _options(words: Words) -> list[str]:
-    """Step over `WORD (name = value, …)`; the clauses that say the same."""
+    """Consume `WORD (name = value, …)` and return the equivalent duckraft clauses."""
     words.index += 2
     clauses = [_option(words)]
     while words.take(","):
@@ -189,7 +189,7 @@ def _option(words: Words) -> str:
 
 
 def _replaced(sql: str, words: Words, first: int, clauses: list[str]) -> str:
-    """The text with clauses in the place of the lexemes from `first` up to the next one."""
+    """Return `sql` with the lexemes from `first` to the current position replaced by `clauses`."""
     if not clauses and (words.index == first or words.lexemes[words.index - 1].text != ")"):
         return sql
     start, end = words.lexemes[first].start, words.lexemes[words.index - 1].end

@@ -1,10 +1,10 @@
-"""Rows that a client of version 3 sends for a statement, which names them `scan_data_from_quack_client('id', …)`.
+"""This module buffers the rows that a version 3 client uploads for `scan_data_from_quack_client('id', …)`.
 
-The statement runs once all have come. So it holds no lock for as long as a client takes, and meanwhile the session can
-give the client the rows that it makes them of.
-Promises: batches may come in any order, and twice; they are read in the order of their numbers, all or none. Few are
-in memory, the others in a file without a name; all as they were sent, which may be a thousandth of their values.
-Leaves to others: running the statement (`running.py`).
+`running.py` runs the statement only once all rows have arrived. It therefore holds no lock while the client uploads,
+and meanwhile the session can serve the rows from which the client computes the upload.
+
+Batches may arrive in any order, and twice. They are read in numeric order, and all or none. A few stay in memory, and
+the rest go to an anonymous file. They are stored as sent, which may be a thousandth of their decoded size.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _FAILED = "cannot store the uploaded rows"
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """Where a statement reads a stream. start, end: of the call in its text. row: a STRUCT of the columns."""
+    """A `Call` is a statement's reference to a stream, at `start` to `end`. `row` is a STRUCT of its columns."""
 
     stream_id: str
     row: LogicalType
@@ -43,7 +43,7 @@ class Call:
 
 
 def find_calls(sql: str) -> list[Call]:
-    """The streams that a text reads. Raises errors.Error for a call of another form."""
+    """Return the stream calls in `sql`. Raises errors.Error for a malformed call."""
     if _FUNCTION not in sql.upper():
         return []
     lexemes = significant(sql)
@@ -69,29 +69,29 @@ def find_calls(sql: str) -> list[Call]:
 
 
 class Stream:
-    """The rows of one stream. Safe for threads; methods may block. directory: for the file."""
+    """A `Stream` buffers one upload, spilling to `directory`. It is thread-safe, and its methods may block."""
 
     def __init__(self, row: LogicalType, directory: Path) -> None:
         self.types = row.children
         self.names = row.names
         self.count = 0
-        """How many rows have come."""
+        """This counts the rows received."""
         self.nulls = [0] * len(self.types)
-        """How many of them are NULL, in each column."""
+        """This counts the NULLs received in each column."""
         self._schema = wire.arrow_schema(self.types)
         self._file = tempfile.SpooledTemporaryFile(_IN_MEMORY_BYTES, dir=str(directory))  # noqa: SIM115  (until `close`)
         self._places: dict[int, tuple[int, int, int]] = {}
-        """Where in the file each batch begins, how long it is, and how many chunks it has."""
+        """This maps each batch number to its file offset, byte length and chunk count."""
         self._total: int | None = None
         self._lock = threading.Lock()
 
     @property
     def has_ended(self) -> bool:
-        """Whether the client has said that it has sent everything."""
+        """Return whether the client has declared the stream complete."""
         return self._total is not None
 
     def add(self, index: int, chunks: Iterable[ReadChunk]) -> None:
-        """Keep a batch, unless one of its number has come before. Raises errors.Error."""
+        """Store a batch, ignoring a duplicate. Raises errors.Error."""
         pieces, count, nulls = [], 0, [0] * len(self.types)
         for chunk in chunks:
             if self._file.closed:
@@ -114,18 +114,18 @@ class Stream:
             self.count, self.nulls = self.count + count, _added(self.nulls, nulls)
 
     def end(self, total: int) -> None:
-        """The client has sent so many batches. Raises OperationalError if others have come."""
+        """Mark the stream complete. Raises OperationalError unless exactly batches 1 to `total` have arrived."""
         with self._lock:
             if len(self._places) != total or max(self._places, default=0) != total:
                 raise _violation(f"received batches do not match the {total} batches declared for the stream")
             self._total = total
 
     def reader(self) -> pa.RecordBatchReader:
-        """All rows, from the first."""
+        """Return a new reader of all rows, in order."""
         return pa.RecordBatchReader.from_batches(self._schema, self._batches())
 
     def close(self) -> None:
-        """Give the rows up. Closing twice is fine."""
+        """Discard the rows. This is idempotent."""
         with self._lock, suppress(OSError):
             self._file.close()
 
@@ -141,7 +141,7 @@ class Stream:
 
 
 def nulls_in(chunk: ReadChunk) -> list[int]:
-    """How many values of each column are NULL."""
+    """Return the number of NULLs in each column."""
     return [column.null_count for column in chunk.batch.columns]
 
 

@@ -1,10 +1,10 @@
-"""Tables as a client is told them: by a CREATE TABLE that any plain DuckDB can bind.
+"""This module describes tables to a client with a CREATE TABLE that any plain DuckDB can bind.
 
-One text that a client cannot bind fails its whole ATTACH. So a text has columns, types without names of their own,
-NOT NULL, the primary key, built-in collations and literal defaults, and nothing else: constraints are kept here.
-A client fills the columns that an INSERT leaves out by itself, with NULL where it knows no default. Promises: such a
-NULL never takes the place of a default.
-Leaves to others: which tables a client was told (`catalog.py`).
+One definition that a client cannot bind fails its whole ATTACH. So a definition has only columns, unaliased types, NOT
+NULL, the primary key, built-in collations and literal defaults. The server enforces the constraints.
+
+A client fills in the columns that an INSERT omits, with NULL where it knows no default. Such a NULL never replaces a
+real default. `catalog.py` tracks which tables a client was sent.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ from . import wire
 from .wire import LogicalType
 
 Key = tuple[str, str]
-"""Schema and name of a table, in lower case, as the catalog has them."""
+"""A key is a table's schema and name in lower case, as in the catalog."""
 
 SCHEMAS = "FROM duckdb_schemas() WHERE database_name = current_database() AND parent_schema_oid IS NULL"
 IN_SCHEMAS = f"WHERE NOT internal AND schema_oid IN (SELECT oid {SCHEMAS})"
-"""Those that clients are told, and what is in them."""
+"""These SQL fragments select the schemas that clients see, and the objects in them."""
 _COLUMNS = "schema_name, table_name, column_name, data_type, is_nullable, column_default, is_generated"
 _BUILT_IN = frozenset({"nocase", "noaccent", "nfc"})
-"""Collations that need no extension."""
+"""These collations need no extension."""
 _VALUE = r"-?[0-9]+(?:\.[0-9]*)?(?:[eE][-+]?[0-9]+)?|'(?:[^']|'')*'|true|false"
 _LITERAL = re.compile(rf"(?P<plain>{_VALUE})|CAST\((?P<text>'(?:[^']|'')*') AS \"?(?P<type>[A-Za-z ]+)\"?\)")
 _AS_TEXT = "VARCHAR"
@@ -39,9 +39,10 @@ _AS_TEXT = "VARCHAR"
 
 @dataclass(frozen=True, slots=True)
 class ToldColumn:
-    """A column. is_cast: whether it has a type that the client lacks. default: as SQL, if the client can be told.
+    """A `ToldColumn` is a column as it is advertised to a client.
 
-    is_filled_here: whether it has a default of which the client knows nothing, or is generated.
+    `is_cast` means that the client lacks the real type. `default` is the SQL of a default that the client can be given.
+    `is_filled_here` means that the column is generated or has a default unknown to the client.
     """
 
     name: str
@@ -55,14 +56,14 @@ class ToldColumn:
 
     @property
     def value(self) -> str:
-        """SQL for its values as the client expects them."""
+        """Return the SQL expression that selects the column in the type that the client expects."""
         name = quote_identifier(self.name)
         return f"CAST({name} AS {self.type.sql}) AS {name}" if self.is_cast else name
 
 
 @dataclass(frozen=True, slots=True)
 class ToldTable:
-    """A table."""
+    """A `ToldTable` is a table as it is advertised to a client."""
 
     schema: str
     name: str
@@ -71,22 +72,22 @@ class ToldTable:
 
     @property
     def key(self) -> Key:
-        """As the catalog keeps it."""
+        """Return the table's catalog key."""
         return self.schema.lower(), self.name.lower()
 
     @property
     def full_name(self) -> str:
-        """As SQL."""
+        """Return the quoted, schema-qualified name."""
         return f"{quote_identifier(self.schema)}.{quote_identifier(self.name)}"
 
     @property
     def shape(self) -> list[tuple[str, LogicalType]]:
-        """What a client that reads it relies on."""
+        """Return the column names and types, on which a reading client relies."""
         return [(column.name, column.type) for column in self.columns]
 
     @property
     def sql(self) -> str:
-        """The CREATE TABLE. All names have quotes: which words need them depends on the client."""
+        """Return the CREATE TABLE. All names are quoted, because keywords vary between clients."""
         parts = [self._definition(column) for column in self.columns]
         if len(self.primary_key) > 1:
             parts.append(f"PRIMARY KEY({', '.join(map(quote_identifier, self.primary_key))})")
@@ -103,9 +104,9 @@ class ToldTable:
         return text if column.is_nullable or column.name in self.primary_key else f"{text} NOT NULL"
 
     def given(self, rows: int, nulls: Sequence[int]) -> list[ToldColumn]:
-        """The columns to which a client's rows give values. nulls: so many of the rows are NULL, in each column.
+        """Return the columns for which a client's rows supply values, given each column's count of NULLs.
 
-        Raises errors.Error where it cannot be told what the client's user has meant.
+        Raises errors.Error if it is ambiguous whether the user meant NULL or DEFAULT.
         """
         return [
             column
@@ -131,7 +132,7 @@ class ToldTable:
 
 
 def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, ToldTable]:
-    """The tables of a session's database as they are now, or just one. Raises errors.Error."""
+    """Return the current definitions of all tables, or just of table `only`. Raises errors.Error."""
     where = (
         IN_SCHEMAS if only is None else f"{IN_SCHEMAS} AND lower(schema_name) = $1 AND lower(table_name) = $2"
     )
@@ -172,7 +173,7 @@ def _column(
 
 
 def _literal(default: str, stored: str) -> str:
-    """A default as a literal of the same meaning for a column of this type; empty if it is none."""
+    """Return a default as an equivalent literal for type `stored`, or an empty string if it is no literal."""
     found = _LITERAL.fullmatch(default)
     if found is None:
         return ""

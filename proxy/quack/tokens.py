@@ -1,7 +1,4 @@
-"""What a client's token says: `USER:PASSWORD`, or `USER/DATABASE:PASSWORD`.
-
-Leaves to others: whether it is right (`attachment.py`).
-"""
+"""This module parses a client's token: `USER:PASSWORD` or `USER/DATABASE:PASSWORD`. `attachment.py` verifies it."""
 
 from __future__ import annotations
 
@@ -12,7 +9,7 @@ from duckraft.engine.lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Token:
-    """database: empty for the main one."""
+    """A `Token` holds a client's credentials. An empty `database` means the main database."""
 
     user: str = ""
     database: str = ""
@@ -20,7 +17,7 @@ class Token:
 
 
 def parse_token(text: str) -> Token:
-    """Take a token apart. One without a colon names nobody: it may be a password alone, which no log is to have."""
+    """Parse a token. Without a colon it names no user, since it may be a bare password that must not be logged."""
     names, colon, password = text.partition(":")
     if not colon:
         return Token()

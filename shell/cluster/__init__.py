@@ -1,1 +1,1 @@
-"""`duckraft start`, which runs one cluster node, and `duckraft cluster`, which runs a whole cluster locally."""
+"""This package implements `duckraft start`, which runs one node, and `duckraft cluster`, for a local cluster."""

@@ -1,7 +1,7 @@
-"""`duckraft cluster`: a whole cluster on this machine, for trying things out: started, stopped, harmed on purpose.
+"""This module implements `duckraft cluster`, which starts, stops and injects faults into a local test cluster.
 
-Promises: no process is touched but those that it started.
-Leaves to others: directory and processes (`local.py`); a node of a real cluster is run by `start.py`.
+It signals only processes that it has started. `local.py` manages the directory and processes, and `start.py` runs a
+node of a production cluster.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ def cluster_command() -> None:
 
 
 def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
-    """The command with an exit code, and errors on standard error."""
+    """Wrap a command so that it prints errors to standard error and returns an exit code."""
 
     @wraps(command)
     def run(*args: _P.args, **kwargs: _P.kwargs) -> int:
@@ -122,13 +122,13 @@ def _up(
     for node in found:
         if not node.was_removed:
             node.start()
-    # Copies take as long as the database is large.
+    # Copying a source database has no timeout, since its duration depends on the size.
     wait_until_they_serve(found, _STARTED_S if source is None else math.inf)
     removed = [node for node in found if node.was_removed]
     found = [node for node in found if node not in removed]
     groups = []
     if replicas is not None:
-        from .statements import form_groups  # Late, since it takes long.
+        from .statements import form_groups  # Imported lazily: it is slow to load.
 
         groups = form_groups(found, replicas, _STARTED_S)
     count = "1 node ready" if len(found) == 1 else f"{len(found)} nodes ready"
@@ -185,7 +185,7 @@ def _restart(folder: Path) -> None:
 
     Each node then runs the installed version of duckraft. On several machines, use the statement RESTART CLUSTER.
     """
-    from .statements import restart_cluster  # Late, since it takes long.
+    from .statements import restart_cluster  # Imported lazily: it is slow to load.
 
     nodes = [node for node in find_nodes(folder) if not node.was_removed]
     order = restart_cluster(nodes, _STARTED_S)
@@ -219,7 +219,7 @@ def _stop(name: str | None, folder: Path) -> None:
     """Shut down all nodes, or the named node, gracefully."""
     nodes = find_nodes(folder) if name is None else [find_node(folder, name)]
     for node in nodes:
-        _send(node, signal.SIGCONT)  # One that is paused would not hear that it is to stop.
+        _send(node, signal.SIGCONT)  # A paused node would not handle SIGTERM.
         _send(node, signal.SIGTERM)
     _wait_for_end(nodes, _STOPPED_S)
 
@@ -276,12 +276,12 @@ def _logs(name: str, folder: Path, count: int, follow: bool) -> None:
 
 
 def _print_log(text: str) -> None:
-    """Print a part of a log, which may have more in it than lines of ours."""
+    """Print log text, escaping control characters in a terminal, since a log may contain foreign output."""
     print(visible(text) if sys.stdout.isatty() else text, end="", flush=True)
 
 
 def _removal_of(node: LocalNode) -> OperationalError:
-    """What to say of a node that was removed from the cluster, once it has left its directory."""
+    """Wait for a removed node's process to exit, and return the error that explains the removal."""
     _wait_for_end([node], _STOPPED_S)
     return OperationalError(
         f"node {node.name} was removed from the cluster",
@@ -292,8 +292,8 @@ def _removal_of(node: LocalNode) -> OperationalError:
 
 
 def _send(node: LocalNode, number: signal.Signals) -> bool:
-    """Send a signal to all processes of a node. False if it does not run."""
-    # A node that stops ends the others in order.
+    """Send a signal to all processes of a node. Return False if the node is not running."""
+    # On SIGTERM, the node shuts down its group processes itself.
     others = [] if number is signal.SIGTERM else node.group_processes
     was_running = node.process is not None and node.process.send(number)
     for process in others:
@@ -322,7 +322,7 @@ def _wait_for_end(nodes: Sequence[LocalNode], timeout_s: float) -> None:
 
 
 def _roles(nodes: Iterable[LocalNode]) -> dict[str, str]:
-    """What each node is to the database, by the first that can tell."""
+    """Return each node's role, as reported by the first running node that answers."""
     for node in nodes:
         for address in node.settings.get("lines", ())[:1]:
             if node.state is ProcessState.RUNNING:

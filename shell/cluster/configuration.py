@@ -1,8 +1,8 @@
-"""What a node is started with: its file in TOML, over it the environment, over that the options of the command line.
+"""This module builds a node's options from its TOML file, the environment and the command line, which wins.
 
-Promises: a key that does not exist and a value that does not fit are errors that name the file, the key and what is
-expected; paths in a file are meant from where the file is.
-Leaves to others: which settings there are (`settings.py`), whether files that they name can be used (`duckraft.proxy`).
+The environment overrides the file. An unknown key or invalid value raises an error that names the file, the key and
+what is expected. Paths in a file are relative to that file. `settings.py` lists the settings, and `duckraft.proxy`
+checks the files that they name.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def read_file(path: Path) -> dict[str, Any]:
-    """The settings in a file. Raises ProgrammingError (F0000), OperationalError (58P01) if it cannot be read."""
+    """Read the settings in a file. Raises ProgrammingError (F0000), or OperationalError (58P01) if unreadable."""
     try:
         text = read_small(path)
     except OSError as error:
@@ -51,7 +51,7 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
         raise _wrong(path, f'unrecognized setting "{key}"', hint)
     kind = setting.kind
     values = value if kind.is_list else [value]
-    # The types as they are: for Python, true is a number, too.
+    # Compare exact types, because `bool` is a subclass of `int`.
     if not isinstance(values, list) or any(type(one) not in kind.in_toml for one in values):
         raise _wrong(path, f'"{key}" must be {kind.expected}')
     try:
@@ -64,7 +64,7 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
 
 
 def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
-    """What to run a node with. given: the options of the command line and the environment. Raises errors.Error."""
+    """Build a node's options from `file` and the `given` command line and environment. Raises errors.Error."""
     from duckraft.proxy.limits import Limits
     from duckraft.proxy.node.options import MemberOptions, NodeOptions
     from duckraft.proxy.serving import ClientOptions
@@ -115,12 +115,12 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
 
 
 def _each(texts: Iterable[str]) -> tuple[str, ...]:
-    """What stands in texts that may have several, with commas between them."""
+    """Flatten comma-separated lists into their items."""
     return tuple(one for text in texts for one in text.split(","))
 
 
 def _etcd(values: Mapping[str, Any]) -> EtcdOptions | None:
-    """The etcd that keeps the coordination store, if one does."""
+    """Return the etcd options, or None if the coordination store is not in etcd."""
     from duckraft.proxy.node.options import EtcdOptions
 
     if not values["etcd"]:
@@ -137,7 +137,7 @@ def _etcd(values: Mapping[str, Any]) -> EtcdOptions | None:
 
 
 def _tls(values: Mapping[str, Any]) -> NodeTls | None:
-    """What nodes encrypt with."""
+    """Return the TLS files for traffic between nodes, or None if it is unencrypted."""
     from duckraft.proxy.node.links.identity import NodeTls
 
     certificate, key, authority = (values[f"node_tls_{part}"] for part in ("certificate", "key", "ca"))

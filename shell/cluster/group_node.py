@@ -1,7 +1,7 @@
-"""`python -m duckraft.shell.cluster.group_node`: a node of a group, started by the node beside which it runs.
+"""This module is the entry point of a replication group's process, which its parent node starts with `python -m`.
 
-Promises: it logs as that one does, with the name of its group.
-Leaves to others: what it is, which it is told by a pipe (`duckraft.proxy.node.groups.child`).
+The process logs like its parent, adding the group's name. It receives its options through a pipe
+(`duckraft.proxy.node.groups.child`).
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ log = logging.getLogger("duckraft.groups")
 
 
 def main() -> int:
-    """Run it until it is told to stop. Returns the exit code."""
+    """Run the group's node until it is told to stop, and return the exit code."""
     name, options = take_options()
     group, _, node = name.rpartition("/")
     log_to_standard_error(LogLines(node, group))

@@ -1,13 +1,13 @@
-"""A cluster whose nodes are processes of this machine, in one directory.
+"""This module manages a cluster whose nodes are local processes with their files in one directory.
 
-    secret     what the nodes share
-    n1.toml    how node n1 is started; anybody may change it
-    n1.log     what it said
-    n1.pid     its process: id, and when it started
+    secret     the cluster secret
+    n1.toml    the configuration of node n1, which the user may edit
+    n1.log     its log
+    n1.pid     its process ID and start time
     n1/        its data
 
-Promises: addresses stay, so that clients find their nodes again; of two programs that start a node one does.
-Leaves to others: what people see (`commands.py`), the nodes themselves.
+Addresses are stable across restarts, so clients can reconnect. If two programs start the same node, only one process
+starts. `commands.py` is the user interface.
 """
 
 from __future__ import annotations
@@ -40,13 +40,13 @@ from .settings import SETTINGS
 _HOST = "127.0.0.1"
 _NODES = 3
 _PAGES = 100
-"""So many ports from the first page on are left to those of further nodes."""
+"""This many ports, starting at the first node's dashboard port, are reserved for dashboards."""
 _PRIMARY = "SELECT node FROM duckraft.nodes WHERE role = 'primary'"
 _LOOK_S = 0.05
 _ANSWER_S = 2.0
 _LOG_LINES = 5
 _LINE_BYTES = 1000
-"""More than most lines of a log have."""
+"""Most log lines are shorter than this."""
 
 _CONFIGURATION = """\
 # Node {name} of a local cluster; see docs/settings.md. Paths are relative to this file.
@@ -64,19 +64,19 @@ allow_files = {allow_files}
 
 @dataclass(frozen=True, slots=True)
 class LocalNode:
-    """One of the nodes. folder: of the cluster."""
+    """A `LocalNode` is one node of the local cluster in `folder`."""
 
     name: str
     folder: Path
 
     @property
     def configuration_path(self) -> Path:
-        """How it is started."""
+        """Return the path of the node's configuration file."""
         return self.folder / f"{self.name}.toml"
 
     @property
     def log_path(self) -> Path:
-        """What it said."""
+        """Return the path of the node's log."""
         return self.folder / f"{self.name}.log"
 
     @property
@@ -85,12 +85,12 @@ class LocalNode:
 
     @property
     def settings(self) -> dict[str, Any]:
-        """Its settings, as far as its file has them. Raises errors.Error."""
+        """Read the settings in the node's configuration file. Raises errors.Error."""
         return read_file(self.configuration_path)
 
     @property
     def ports(self) -> set[int]:
-        """Those on which it listens when it runs."""
+        """Return the ports on which the node is configured to listen."""
         settings = self.settings
         places = [settings.get("listen"), settings.get("http"), *settings.get("postgres", ())]
         places += [*settings.get("lines", ()), *settings.get("quack", ())]
@@ -98,7 +98,7 @@ class LocalNode:
 
     @property
     def process(self) -> Process | None:
-        """The process that ran it last."""
+        """Return the node's most recent process, or None if none is recorded."""
         try:
             id_, started = self._process_path.read_text().split()
             return Process(int(id_), int(started))
@@ -107,39 +107,39 @@ class LocalNode:
 
     @property
     def state(self) -> ProcessState:
-        """Whether it runs."""
+        """Return whether the node is running, paused or stopped."""
         return ProcessState.STOPPED if self.process is None else self.process.state
 
     @property
     def group_processes(self) -> list[Process]:
-        """Those that it runs for its replication groups."""
+        """Return the child processes that run the node's replication groups."""
         return [] if self.process is None else self.process.children(but=SERVER_NAME)
 
     @property
     def groups_down(self) -> int:
-        """How many of the groups whose files it has lack a running process."""
+        """Return how many of the groups with files on this node lack a running process."""
         data = self.settings.get("data")
         kept = 0 if data is None else len(list(Path(data, GROUPS_NAME).glob("*")))
         return max(0, kept - sum(one.state is ProcessState.RUNNING for one in self.group_processes))
 
     @property
     def was_removed(self) -> bool:
-        """Whether it knows that it belongs to the cluster no longer."""
+        """Return whether the node has recorded its removal from the cluster."""
         data = self.settings.get("data")
         return data is not None and was_removed(Path(data))
 
     def start(self) -> bool:
-        """Start it in the background. False if it runs already."""
+        """Start the node in the background. Return False if it is already running."""
         with _locked(self.folder):
             if self.state is not ProcessState.STOPPED:
                 return False
             file = str(self.configuration_path.absolute())
             command = [sys.executable, "-P", "-m", "duckraft.shell", "start", "--config", file]
             if not self.settings.get("join"):
-                # Who has founded the cluster, and has lost its data since, is not to found a second one.
+                # If the founding node has lost its data, it must join rather than bootstrap a second cluster.
                 command += [f"--join={address}" for address in self._members()]
             variables = {setting.variable for setting in SETTINGS.values()}
-            # These go before the file, which has what makes this node another one than the next.
+            # These variables would override the file, which is what distinguishes the nodes.
             environment = {name: value for name, value in os.environ.items() if name not in variables}
             process = start_process(command, self.log_path, environment)
             new = self._process_path.with_suffix(".pid.new")
@@ -148,14 +148,14 @@ class LocalNode:
             return True
 
     def _members(self) -> Iterator[str]:
-        """Where the other nodes are, of those that belong to the cluster already."""
+        """Yield the addresses of the other nodes that have already joined the cluster."""
         for node in _nodes(self.folder):
             settings = node.settings if node != self else {}
             if "listen" in settings and "data" in settings and is_of_member(settings["data"]):
                 yield settings["listen"]
 
     def serves(self, timeout_s: float) -> bool:
-        """Whether it answers, and knows a primary that takes changes."""
+        """Return whether the node answers and knows a primary."""
         lines = self.settings.get("lines", ())
         if not lines:
             return True
@@ -165,12 +165,12 @@ class LocalNode:
             return error.sqlstate == LOG_IN_NEEDED
 
     def read_log(self, lines: int) -> tuple[str, int]:
-        """The last lines of its log, and where it ends now."""
+        """Return the last `lines` lines of the log, and its current end offset."""
         text, end = self.read_log_from(-lines * _LINE_BYTES)
         return "".join(text.splitlines(keepends=True)[-lines:] if lines else []), end
 
     def read_log_from(self, position: int) -> tuple[str, int]:
-        """Its log from there on (negative: counted from the end), and where it ends now."""
+        """Return the log from `position` (negative counts from the end), and its current end offset."""
         if not self.log_path.exists():
             return "", 0
         with self.log_path.open("rb") as file:
@@ -181,7 +181,7 @@ class LocalNode:
 
 
 def find_nodes(folder: Path) -> list[LocalNode]:
-    """The nodes of the cluster in a directory, in order. Raises ProgrammingError (58P01) if there is none."""
+    """Return the nodes of the cluster in `folder`, in order. Raises ProgrammingError (58P01) if it has none."""
     nodes = _nodes(folder)
     if not nodes:
         raise ProgrammingError(
@@ -193,7 +193,7 @@ def find_nodes(folder: Path) -> list[LocalNode]:
 
 
 def find_node(folder: Path, name: str) -> LocalNode:
-    """One of them. Raises ProgrammingError (42704) if there is none that is called so."""
+    """Return the node with this name. Raises ProgrammingError (42704) if there is none."""
     nodes = find_nodes(folder)
     for node in nodes:
         if node.name == name:
@@ -212,11 +212,11 @@ def make_nodes(
     allow_files: bool = False,
     source: Path | None = None,
 ) -> list[LocalNode]:
-    """The nodes of the cluster in a directory, which is made, and grows to `count`. Raises errors.Error.
+    """Create the cluster in `folder` or grow it to `count` nodes, and return its nodes. Raises errors.Error.
 
-    http: where the page of n1 is; that of n2 has the next port, and so on. None for any free ports. allow_files: new
-    nodes let clients read and write files of this machine. source: the database with a copy of which a new cluster
-    begins.
+    `http` is the dashboard address of n1, and further nodes use the following ports; None picks free ports.
+    `allow_files` lets clients of new nodes read and write local files. `source` is a database to copy into a new
+    cluster.
     """
     check_system()
     nodes = _nodes(folder)
@@ -254,9 +254,9 @@ def make_nodes(
 
 
 def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
-    """Raises OperationalError with the end of a node's log if it stops, is paused, or serves nobody in time.
+    """Wait until all nodes are ready, except those that were removed from the cluster.
 
-    Nobody waits for a node that was removed from the cluster.
+    Raises OperationalError if a node is paused, or, with the end of its log, if it stops or times out.
     """
     deadline = time.monotonic() + timeout_s
     for node in nodes:
@@ -275,8 +275,8 @@ def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
 
 
 def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
-    """Raise errors.Error unless a cluster can begin with a database, or has done so."""
-    from duckraft.engine.replication.founding import check_source  # Late, since it takes long.
+    """Raise errors.Error unless a cluster can be initialized from `source`, or already has been."""
+    from duckraft.engine.replication.founding import check_source  # Imported lazily: it is slow to load.
 
     if not nodes:
         check_source(source)
@@ -292,7 +292,7 @@ def _make_node(
     folder: Path, name: str, members: Sequence[str], http: str | None, allow_files: bool, source: Path | None
 ) -> LocalNode:
     node = LocalNode(name, folder)
-    # Those of other nodes are free while these do not run, as are the pages of those that are made next.
+    # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
     first = None if http is None else Address.parse(http)
     pages = range(0) if first is None else range(first.port, first.port + _PAGES)
@@ -300,7 +300,7 @@ def _make_node(
     address = Address(_HOST, page)
     if first is not None:
         address = Address(first.host, first.port + int(name[1:]) - 1)
-    # The first founds the cluster. A list of texts is written alike in TOML and Python, but for the quotes.
+    # The first node bootstraps the cluster. A TOML list of strings differs from Python's only in its quotes.
     text = _CONFIGURATION.format(
         name=name,
         secret=SECRET_NAME,
@@ -328,14 +328,14 @@ def _is_empty(folder: Path) -> bool:
 
 
 def _nodes(folder: Path) -> list[LocalNode]:
-    """By name, n2 before n10."""
+    """Return the nodes in `folder` in natural order, with n2 before n10."""
     names = sorted((path.stem for path in folder.glob("*.toml")), key=lambda name: (len(name), name))
     return [LocalNode(name, folder) for name in names]
 
 
 @contextmanager
 def _locked(folder: Path) -> Iterator[None]:
-    """Keep other programs from starting nodes and making some. A lock of the kernel, which ends with the process."""
+    """Keep other programs from creating or starting nodes. The kernel releases the lock if the process dies."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

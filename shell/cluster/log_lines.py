@@ -1,11 +1,11 @@
-"""Logs for programs and people: one line an event, whatever it tells, also of what clients have sent.
+r"""This module formats logs with exactly one line per event, even if the event contains client input.
 
-A node of a cluster writes `key=value` with a blank between them. What a call passes as `extra` follows as keys of its
-own. Values with blanks, quotes or `=` are in double quotes, as JSON writes them:
+A cluster node writes space-separated `key=value` pairs, followed by any `extra` fields of the call. Values with spaces,
+quotes or `=` are quoted as in JSON:
 
     time=2026-12-18T15:02:13.482Z level=info node=n1 logger=duckraft.serve event="stopping: 3 clients"
 
-A server without a cluster writes the same event as a sentence, with `\\n`, `\\x1b` and `\\\\` for what those stand for:
+A standalone server writes the same event as plain text, with the escapes `\n`, `\x1b` and `\\`:
 
     2026-12-18 15:02:13,482 INFO duckraft.serve: stopping: 3 clients
 """
@@ -28,14 +28,14 @@ _NO_EXTRA = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", 
 
 
 class LogLines(logging.Formatter):
-    """Writes the lines of one node. group: in the process of a replication group, its name."""
+    """This formatter writes a node's `key=value` lines. `group` is set in a replication group's process."""
 
     def __init__(self, node: str, group: str = "") -> None:
         super().__init__()
         self._source = {"node": node, "group": group} if group else {"node": node}
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line for a record, without its end."""
+        """Format a record as one line, without a line terminator."""
         moment = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(record.created))
         fields = {
             "time": f"{moment}.{int(record.msecs):03}Z",
@@ -51,18 +51,18 @@ class LogLines(logging.Formatter):
 
 
 class Sentences(logging.Formatter):
-    """Writes the lines of a server without a cluster."""
+    """This formatter writes the plain-text lines of a standalone server."""
 
     def __init__(self) -> None:
         super().__init__("%(asctime)s %(levelname)s %(name)s: %(message)s")
 
     def format(self, record: logging.LogRecord) -> str:
-        """The line for a record, without its end."""
+        """Format a record as one line, without a line terminator."""
         return show_controls(super().format(record).replace("\\", "\\\\"))
 
 
 def log_to_standard_error(lines: logging.Formatter) -> None:
-    """Have all logs of this process, from `info` on, go there, with warnings and what ends a thread."""
+    """Log to standard error from level `info` up, including warnings and uncaught exceptions in threads."""
     handler = logging.StreamHandler(sys.stderr)
     handler.setFormatter(lines)
     logging.basicConfig(level=logging.INFO, handlers=[handler], force=True)

@@ -1,6 +1,6 @@
-"""A question to a node by the line protocol, with next to nothing imported.
+"""This module queries a node over the line protocol with almost no imports.
 
-Leaves to others: passwords and encryption, which clients have (`duckraft.proxy.client`).
+It supports neither passwords nor TLS; the full client in `duckraft.proxy.client` does.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ LOG_IN_NEEDED = "28000"
 
 
 def ask(address: str, sql: str, timeout_s: float) -> list[list[Any]]:
-    """The rows of one statement. address: HOST:PORT, unencrypted.
+    """Run one statement on the node at HOST:PORT, unencrypted, and return its rows.
 
-    Raises OperationalError: 08001 if there was no answer in time, else with the SQLSTATE of the node's error.
+    Raises OperationalError with the SQLSTATE of the node's error, or 08001 if there is no answer in time.
     """
     deadline = time.monotonic() + timeout_s
     host, _, port = address.rpartition(":")

@@ -1,8 +1,7 @@
-"""Processes in the background, known again by later ones.
+"""This module starts background processes that later invocations can identify and signal.
 
-A process is known by its id and by when it started, since the system gives ids again.
-Promises: no other process is ever signalled, not even one that gets the id at that very moment.
-Leaves to others: which process is which node (`local.py`).
+A process is identified by its ID and start time, since the system reuses IDs. No other process is ever signaled, not
+even one that takes over the ID at that very moment. `local.py` maps processes to nodes.
 """
 
 from __future__ import annotations
@@ -22,13 +21,13 @@ from duckraft.engine.retry import until
 
 _LOOK_S = 0.02
 _STATE, _STARTED = 0, 19
-"""Fields of /proc/PID/stat, counted behind the name of the program, which may have blanks and parentheses in it."""
+"""These index the fields of /proc/PID/stat after the program name, which may contain spaces and parentheses."""
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
-"""Numbers of Linux's system calls. A Python that was built for older kernels, as conda's is, lacks their wrappers."""
+"""These are Linux system call numbers. Python builds for older kernels, such as conda's, lack the wrappers."""
 
 
 class ProcessState(Enum):
-    """Whether a process can do anything."""
+    """A `ProcessState` says whether a process is running, suspended or gone."""
 
     RUNNING = "running"
     PAUSED = "paused"
@@ -37,22 +36,22 @@ class ProcessState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Process:
-    """A process. started: in ticks of the kernel's clock since the machine started."""
+    """A `Process` identifies a process by its ID and its start time in clock ticks since boot."""
 
     id: int
     started: int
 
     @property
     def state(self) -> ProcessState:
-        """Whether it is still there, and goes on."""
+        """Return whether the process is running, paused or stopped."""
         fields = _fields(self.id)
-        # A zombie has ended; whoever started it has not asked yet how.
+        # A zombie has exited, but its parent has not reaped it yet.
         if fields is None or int(fields[_STARTED]) != self.started or fields[_STATE] in ("Z", "X"):
             return ProcessState.STOPPED
         return ProcessState.PAUSED if fields[_STATE] in ("T", "t") else ProcessState.RUNNING
 
     def children(self, but: str) -> list[Process]:
-        """Those that it has started and that have not ended, except any of this name."""
+        """Return the live child processes, except those named `but`."""
         found = []
         for task in Path(f"/proc/{self.id}/task").glob("*") if self.state is not ProcessState.STOPPED else ():
             with suppress(OSError):  # The thread has ended.
@@ -64,9 +63,9 @@ class Process:
         return [one for one in found if one.state is not ProcessState.STOPPED]
 
     def send(self, number: signal.Signals) -> bool:
-        """Send a signal. False if the process has ended."""
+        """Send a signal. Return False if the process has ended."""
         try:
-            # What is looked at now keeps its id until the descriptor is closed.
+            # The descriptor refers to the same process throughout, even if its ID is reused.
             descriptor = _system_call(_PIDFD_OPEN, self.id, 0)
         except ProcessLookupError:
             return False
@@ -81,14 +80,14 @@ class Process:
         return True
 
     def wait(self, timeout_s: float) -> bool:
-        """Wait for its end. False if the time was too short."""
+        """Wait for the process to exit. Return False on timeout."""
         return until(lambda: self.state is ProcessState.STOPPED, timeout_s, _LOOK_S)
 
 
 def start_process(command: list[str], output: Path, environment: Mapping[str, str] = os.environ) -> Process:
-    """Start a program that lives on when this one ends, and writes what it says behind what `output` has."""
+    """Start a detached process whose output is appended to the file `output`."""
     check_system()
-    # Not by posix_spawn, which cannot begin a session in conda's Python.
+    # Avoid posix_spawn, which cannot start a new session in conda's Python.
     with os.fdopen(os.open(output, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600), "ab") as log:
         child = subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment, start_new_session=True
@@ -99,7 +98,7 @@ def start_process(command: list[str], output: Path, environment: Mapping[str, st
 
 
 def check_system() -> None:
-    """Raise NotSupportedError where processes cannot be known again."""
+    """Raise NotSupportedError unless this is Linux with /proc, which is needed to identify processes."""
     if sys.platform != "linux" or not Path("/proc/self/stat").exists():
         raise NotSupportedError(
             "`duckraft cluster` requires Linux",
@@ -109,7 +108,7 @@ def check_system() -> None:
 
 def _system_call(number: int, *arguments: int) -> int:
     """Return the result of a system call. Raises OSError."""
-    import ctypes  # Late: few commands send signals.
+    import ctypes  # Imported lazily: few commands send signals.
 
     result: int = ctypes.CDLL(None, use_errno=True).syscall(*map(ctypes.c_long, (number, *arguments)))
     if result < 0:
@@ -118,7 +117,7 @@ def _system_call(number: int, *arguments: int) -> int:
 
 
 def _fields(id_: int) -> list[str] | None:
-    """What the system tells of a process, behind the name of its program; None if there is none."""
+    """Return the fields of /proc/PID/stat after the program name, or None if there is no such process."""
     try:
         text = Path(f"/proc/{id_}/stat").read_text()
     except (FileNotFoundError, ProcessLookupError):

@@ -1,8 +1,8 @@
-"""The settings of a node: one table, of which the options of `duckraft start`, the keys of its file and their
-reference (`tests/pages/settings.py`) are made.
+"""This module defines all settings of a node in one table.
 
-Promises: option and key take the same values, refused with the same words.
-Leaves to others: reading the file, and what follows from the values (`configuration.py`).
+The options of `duckraft start`, the keys of its configuration file and their reference (`tests/pages/settings.py`) are
+generated from it, so an option and its key accept the same values and give the same errors. `configuration.py` reads
+the file and applies the values.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     _TextType = click.ParamType[str]
     _AnyType = click.ParamType[Any]
 else:
-    _TextType = _AnyType = click.ParamType  # Older versions of click cannot be told what a type gives.
+    _TextType = _AnyType = click.ParamType  # `ParamType` is not generic in older versions of click.
 
 Value = str | int | float | bool | Path | tuple[str, ...]
 
@@ -31,14 +31,14 @@ class _NodeName(_TextType):
     name = "name"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """Names stand in SQL, in file names and in logs."""
+        """Validate a node name, which must be usable in SQL, file names and logs."""
         if not _NAME.fullmatch(value):
             self.fail(f'invalid name "{value}": use up to 63 letters, digits, ".", "-" and "_"', param, ctx)
         return str(value)
 
 
 class _Address(_TextType):
-    """HOST:PORT, and `unix:PATH` if takes_path is true. takes_several: with commas between them."""
+    """This type accepts HOST:PORT, `unix:PATH` with `takes_path`, and comma-separated lists with `takes_several`."""
 
     name = "address"
 
@@ -64,7 +64,7 @@ class _Address(_TextType):
 
 
 class _EndPoints(_TextType):
-    """URLs of an etcd, with commas between them."""
+    """This type accepts comma-separated etcd URLs."""
 
     name = "URL"
 
@@ -83,9 +83,10 @@ class _EndPoints(_TextType):
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """What values a setting takes.
+    """A `Kind` is the value type of a setting.
 
-    expected: in words. placeholder: in the help. in_toml: the types that a file may give. is_list: it takes several.
+    `expected` describes it in errors, and `placeholder` in the help. `in_toml` lists the accepted TOML types, and
+    `is_list` allows several values.
     """
 
     expected: str
@@ -113,10 +114,10 @@ SWITCH = Kind("true or false", "", click.BOOL, (bool,))
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One thing that a user can choose for a node.
+    """A `Setting` is one configurable property of a node.
 
-    name: the key in a file; the option has `-` for `_`. help: a sentence or two. default: None if there is none, which
-    `unless_given` then puts into words.
+    `name` is its key in a file; the option has `-` for `_`. `default` is None if there is no default value, and
+    `unless_given` then describes the default behavior.
     """
 
     name: str
@@ -128,17 +129,17 @@ class Setting:
 
     @property
     def option(self) -> str:
-        """As it stands on the command line."""
+        """Return the name of the command-line option."""
         return f"--{self.name.replace('_', '-')}"
 
     @property
     def shown_default(self) -> str:
-        """What holds if nothing is given."""
+        """Return the default as it is shown in the help."""
         return "required" if self.is_needed else self.unless_given or _in_words(self.default)
 
     @property
     def variable(self) -> str:
-        """As it stands in the environment."""
+        """Return the name of the environment variable."""
         return f"DUCKRAFT_{self.name.upper()}"
 
 
@@ -298,13 +299,13 @@ GROUPS: dict[str, tuple[Setting, ...]] = {
         Setting("allow_files", SWITCH, "Allow clients to read and write files on this machine.", False),
     ),
 }
-"""All settings, by what they are about."""
+"""This lists all settings by topic."""
 
 SETTINGS = {setting.name: setting for group in GROUPS.values() for setting in group}
 
 
 def options() -> list[click.Option]:
-    """The options of the command line. One that is not given is None, or empty where it takes several."""
+    """Return the click options of all settings. An omitted option is None, or empty if it takes a list."""
     return [_option(setting) for setting in SETTINGS.values()]
 
 

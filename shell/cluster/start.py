@@ -1,7 +1,7 @@
-"""`duckraft start`: one node of a cluster, in the foreground.
+"""This module implements `duckraft start`, which runs one cluster node in the foreground.
 
-Promises: standard output says where clients can connect, one line for each listener; standard error gets the log.
-Leaves to others: the node (`duckraft.proxy.node.process`), its settings (`configuration.py`).
+Standard output gets one line per client listener, and standard error gets the log. `duckraft.proxy.node.process` runs
+the node, and `configuration.py` reads its settings.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from .settings import options
 log = logging.getLogger("duckraft.start")
 
 GROUP_PROGRAM = (sys.executable, "-P", "-m", "duckraft.shell.cluster.group_node")
-"""What runs a node of a group. Without -P, a file in the current directory could take the place of any module."""
+"""This command runs a group's process. Without -P, a file in the current directory could shadow any module."""
 
 
 def _start(config: Path | None, **given: Any) -> int:
@@ -48,7 +48,8 @@ def _start(config: Path | None, **given: Any) -> int:
     log_to_standard_error(LogLines(chosen.member.name))
     with no_garbage_collection():
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core.
-        from duckraft.proxy.node.groups.fork_server import ForkServer  # Late, since they take long.
+        # Imported lazily: these modules are slow to load.
+        from duckraft.proxy.node.groups.fork_server import ForkServer
         from duckraft.proxy.node.process import preload, run_node
 
         from ..serve import announce
@@ -73,9 +74,9 @@ def _start(config: Path | None, **given: Any) -> int:
 
 
 def _run_again() -> None:
-    """Replace this process with the program that is installed now. It keeps its id, for whoever supervises it."""
+    """Replace this process with the currently installed version, keeping its process ID for a supervisor."""
     sys.stdout.flush()
-    # The script names its interpreter, which is another one if a link to the installation was changed.
+    # Prefer the script, whose shebang names another interpreter if a symlink to the installation has changed.
     is_script = sys.orig_argv[1:2] == sys.argv[:1] and os.access(sys.argv[0], os.X_OK)
     command = sys.argv if is_script else [sys.executable, *sys.orig_argv[1:]]
     os.execv(command[0], command)

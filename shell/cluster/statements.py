@@ -1,7 +1,7 @@
-"""What `duckraft cluster` asks of the nodes by SQL: to form groups, and to restart one by one.
+"""This module runs the SQL with which `duckraft cluster` forms groups and performs a rolling restart.
 
-Promises: it needs no user's password: it connects as nodes do, by the cluster's secret.
-Leaves to others: which nodes form which group (`duckraft.proxy.node.groups.upkeep`).
+It connects with the cluster secret, as nodes do, so it needs no user's password. `duckraft.proxy.node.groups.upkeep`
+decides which nodes form each group.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.g
 
 
 def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
-    """Have so many nodes keep each shard; the groups, for people. Raises errors.Error."""
+    """Set the replica count, wait for the groups, and return their descriptions. Raises errors.Error."""
     with closing(_guest(nodes)) as guest:
         return _form(guest, nodes, replicas, timeout_s)
 
 
 def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
-    """Run RESTART CLUSTER; the order of the nodes. Returns when the last has stopped listening. Raises errors.Error."""
+    """Run RESTART CLUSTER, and return the node order once the last has stopped serving. Raises errors.Error."""
     with closing(_guest(nodes)) as guest:
         order = [str(name) for (name,) in guest.execute("RESTART CLUSTER")]
     last = next(node for node in nodes if node.name == order[-1])
@@ -54,7 +54,7 @@ def _guest(nodes: Sequence[LocalNode]) -> Guest:
 
 
 def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
-    """The rows of a statement, once there is a primary to run it."""
+    """Run a statement and return its rows, retrying until there is a primary or `deadline` passes."""
     return retried(
         lambda: guest.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _LOOK_S
     )

@@ -1,4 +1,4 @@
-"""Shell commands, `\\…` as in psql and `.…` as in DuckDB. Their help is generated from one registry."""
+r"""This package holds the shell commands: `\…` as in psql and `.…` as in DuckDB. A registry generates their help."""
 
 from .command import Command, Completions, Group, Names, Reading
 from .registry import COMMANDS, completions, run_command, spellings

@@ -1,8 +1,8 @@
-"""The words behind the name of a command.
+"""This module splits the arguments of a shell command, following psql's rules.
 
-Promises: blanks part words; `'…'` and `"…"` keep them together, and a quote is doubled to stand inside. Outside of
-quotes variables are replaced (`variables.py`), and a text in backquotes by what that program prints; a backslash begins
-the next command of the line: all as in psql. Behind `.` names it is a character like others, for paths of Windows.
+Whitespace separates words, `'…'` and `"…"` group them, and a doubled quote is a literal quote. Outside quotes,
+variables are substituted (`variables.py`), a backquoted program is replaced by its output, and a backslash begins the
+next command. In a dot command a backslash is an ordinary character, for Windows paths.
 """
 
 from __future__ import annotations
@@ -29,10 +29,10 @@ def split_arguments(
     variables: Mapping[str, str],
     output_of: Callable[[str], str],
 ) -> tuple[list[str], str]:
-    """The words in `text`, and the command that follows them, if any.
+    """Return the arguments in `text`, and the rest of the line if another command follows.
 
-    several: further commands may follow on the line. output_of: runs what stands in backquotes.
-    Raises UnfinishedQuoteError, and what `output_of` raises.
+    `several` allows further commands on the line, and `output_of` runs a backquoted program. Raises
+    UnfinishedQuoteError and the errors of `output_of`.
     """
     if reading is Reading.LINE or (reading is Reading.TARGET and text.lstrip().startswith("|")):
         return ([text.strip()] if text.strip() else []), ""

@@ -1,4 +1,4 @@
-"""What a command of the shell is."""
+"""This module defines the data type of a shell command."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 class Group(StrEnum):
-    """The headings under which help and the reference list commands, in their order."""
+    """The help and the reference list commands under these headings, in this order."""
 
     GENERAL = "General"
     CATALOG = "Database objects"
@@ -24,7 +24,7 @@ class Group(StrEnum):
 
 
 class Reading(Enum):
-    """How the text behind a command's name is read."""
+    """A `Reading` says how a command's arguments are parsed."""
 
     WORDS = "words, their quotes taken off"
     NAMES = 'words; double quotes stay, as `"a.b"` is one name and `a.b` two'
@@ -33,7 +33,7 @@ class Reading(Enum):
 
 
 class Names(Enum):
-    """Names that Tab looks up: in the database, on the disk or in the registry."""
+    """Tab completion looks up these kinds of names in the database, on disk or in the registry."""
 
     TABLES = "tables and views"
     SCHEMAS = "schemas"
@@ -44,16 +44,16 @@ class Names(Enum):
 
 
 Completions: TypeAlias = Iterable[str] | Names
-"""What may stand next: these words, or names of this kind."""
+"""Completions are either literal words or a kind of name to look up."""
 
 
 def nothing(_: Interpreter, __: Sequence[str]) -> Completions:
-    """`complete` of a command that takes no words, or any."""
+    """Offer no completions, for a command with no arguments or free-form ones."""
     return ()
 
 
 def always(offered: Sequence[str] | Names) -> Callable[[Interpreter, Sequence[str]], Completions]:
-    """`complete` of a command whose only word is one of `offered`."""
+    """Return a `complete` function that offers `offered` for the first argument only."""
 
     def complete(_: Interpreter, words: Sequence[str]) -> Completions:
         return () if words else offered
@@ -63,14 +63,15 @@ def always(offered: Sequence[str] | Names) -> Callable[[Interpreter, Sequence[st
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Command:
-    """One command.
+    r"""A `Command` describes and implements one shell command.
 
-    name: psql's where psql has it. aliases: other spellings, DuckDB's among them. arguments: what follows the name, in
-    help; what may be left out stands in brackets, and `...` means any number, so that it also says how many words are
-    taken. help: a sentence. details: more of them, for `\\? COMMAND`. example: a line that works.
-    leaves_database: uses files or programs of this machine, which `--safe` rules out.
-    run: does it; gets the words behind the name, and raises CommandError if they mean nothing.
-    complete: what Tab offers behind the words that are finished.
+    - `name` is psql's name where psql has one. `aliases` are other spellings, including DuckDB's.
+    - `arguments` is the usage syntax, which also determines the allowed argument count: brackets mark optional
+      arguments, and `...` any number.
+    - `help` is one sentence, `details` adds more for `\? COMMAND`, and `example` is a working line.
+    - `leaves_database` marks a command that uses local files or programs, which `--safe` forbids.
+    - `run` executes the command with its arguments, and raises CommandError if they are invalid.
+    - `complete` returns the completions after the finished arguments.
     """
 
     name: str
@@ -87,16 +88,16 @@ class Command:
 
     @property
     def names(self) -> tuple[str, ...]:
-        """All its spellings."""
+        """Return the command's name and aliases."""
         return (self.name, *self.aliases)
 
     @property
     def usage(self) -> str:
-        """Name and arguments in one line."""
+        """Return the usage line."""
         return f"{self.name} {self.arguments}".rstrip()
 
     def takes(self, count: int) -> bool:
-        """Whether so many words may follow the name."""
+        """Return whether the command accepts `count` arguments."""
         arguments = self.arguments.split()
         needed = sum(not argument.startswith("[") for argument in arguments if not argument.startswith("..."))
         return count >= needed and (count <= len(arguments) or "..." in self.arguments)

@@ -1,4 +1,4 @@
-"""Parts of scripts that are run or not: `\\if`, `\\elif`, `\\else`, `\\endif`. They may stand inside a statement."""
+r"""This module implements `\if`, `\elif`, `\else` and `\endif`, which may also appear inside a statement."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _TRUE, _FALSE = ("true", "on", "yes", "1"), ("false", "off", "no", "0")
 
 
 def is_true(text: str) -> bool:
-    """What a word says. Raises CommandError if it is neither true nor false."""
+    """Parse a Boolean condition. Raises CommandError if it is neither true nor false."""
     word = text.lower()
     if word in _TRUE or word in _FALSE:
         return word in _TRUE
@@ -52,7 +52,7 @@ def _endif(shell: Interpreter, _: list[str]) -> None:
 
 
 def _open_branch(shell: Interpreter, name: str) -> Branch:
-    """The branch that ends with this command. Raises CommandError if none can."""
+    r"""Return the open `\if` block that command `name` continues. Raises CommandError if it cannot."""
     branches = shell.source.branches
     if not branches:
         raise CommandError(f"{name} without \\if")
@@ -99,4 +99,4 @@ COMMANDS = (
 )
 
 NAMES = frozenset(command.name for command in COMMANDS)
-"""The commands that count where others are skipped."""
+"""These commands are executed even in a skipped branch."""

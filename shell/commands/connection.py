@@ -1,4 +1,4 @@
-"""Commands about what the shell is connected to."""
+r"""This module implements the connection commands `\conninfo`, `\c` and `\password`."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def _connect(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_password(shell: Interpreter, words: list[str]) -> None:
-    """As psql does: what is typed is shown nowhere, and does not leave this machine."""
+    """Prompt for a new password and set it. As in psql, the plaintext is neither echoed nor sent."""
     if not sys.stdin.isatty():
         raise CommandError("\\password requires a terminal; in a script, use ALTER USER … PASSWORD '…'")
     from getpass import getpass
@@ -72,7 +72,7 @@ def _set_password(shell: Interpreter, words: list[str]) -> None:
 
 
 def _is_open(shell: Interpreter, place: Path | str | None) -> bool:
-    """Whether the shell has this database already; one in memory is always another."""
+    """Return whether the shell is already connected to `place`. An in-memory database is always new."""
     if isinstance(place, Path) and isinstance(shell.place, Path):
         return place.resolve() == shell.place.resolve()
     return place is not None and place == shell.place

@@ -1,4 +1,4 @@
-"""`\\copy`: as COPY, but its files are those of this machine, also if the database is on a server."""
+r"""This module implements `\copy` and `.import`, which use local files even if the database is on a server."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _USAGE = "usage: \\copy TABLE FROM FILE [(OPTIONS)], or \\copy TABLE TO FILE, or \\copy (QUERY) TO FILE"
 _ROWS_AT_ONCE = 5000
 _CHARACTERS_AT_ONCE = 1 << 20
-"""Each takes twelve bytes at most on the way, and a server takes lines of 16 MB."""
+"""A character takes at most twelve bytes on the wire, and a server accepts lines of 16 MB."""
 _INPUT = "/dev/stdin"
 _NO_TABLE = "42P01"
 _STREAMS = ("|", _INPUT)
@@ -42,9 +42,10 @@ _STREAMS = ("|", _INPUT)
 
 @dataclass(frozen=True, slots=True)
 class Copy:
-    """What a line says.
+    r"""A `Copy` is a parsed `\copy` command.
 
-    subject: a table, perhaps with columns in parentheses, or a query in them. target: a file, or `|` and a program.
+    `subject` is a table with an optional column list, or a parenthesized query. `target` is a file, or `|` and a
+    program.
     """
 
     subject: str
@@ -54,7 +55,7 @@ class Copy:
 
     @property
     def query(self) -> str:
-        """The query whose rows are written."""
+        """Return the query that selects the subject's rows."""
         if self.subject.startswith("("):
             return self.subject[1:-1]
         table, _, columns = self.subject.partition("(")
@@ -62,7 +63,7 @@ class Copy:
 
 
 def parse_copy(line: str) -> Copy:
-    """The parts of what stands behind `\\copy`. Raises CommandError."""
+    r"""Parse the arguments of `\copy`. Raises CommandError."""
     lexemes = significant(line)
     for at in outermost(lexemes):
         lexeme = lexemes[at]
@@ -76,7 +77,7 @@ def parse_copy(line: str) -> Copy:
 
 
 def _target(line: str, lexemes: list[Lexeme]) -> tuple[str, int]:
-    """The target that these begin with, and where it ends in the line."""
+    """Parse the file or program at the start of `lexemes`, and return it with its end offset in `line`."""
     first = lexemes[0]
     if first.upper == "PROGRAM" and len(lexemes) > 1 and lexemes[1].kind is Kind.STRING:
         return "|" + _unquoted(lexemes[1]), lexemes[1].end
@@ -97,7 +98,7 @@ def _copy(shell: Interpreter, words: list[str]) -> None:
         raise CommandError("\\copy: cannot read rows from standard input while the script is read from it")
     with _opened(copy) as path:
         if copy.into_table and copy.target.startswith(_STREAMS) and not Path(path).stat().st_size:
-            shell.output.notice("COPY 0")  # DuckDB takes nothing at all for a file that is broken.
+            shell.output.notice("COPY 0")  # DuckDB would treat empty input as a corrupt file.
             return
         if not isinstance(shell.place, str):
             direction = "FROM" if copy.into_table else "TO"
@@ -112,14 +113,14 @@ def _copy(shell: Interpreter, words: list[str]) -> None:
 
 @contextmanager
 def _opened(copy: Copy) -> Iterator[str]:
-    """The path to read or write."""
+    """Yield the path to read or write, running a program or buffering standard input as needed."""
     if copy.into_table and copy.target.startswith(_STREAMS):
-        # DuckDB looks at a file before it reads it, which a pipe allows only once.
+        # DuckDB samples a file before reading it, but a pipe can be read only once.
         with NamedTemporaryFile() as file:
             if copy.target == _INPUT:
                 if sys.stdin.isatty():
                     sys.stderr.write("Enter the rows as CSV. End with Ctrl-D on a line by itself.\n")
-                    file.write(sys.stdin.buffer.read())  # To the first Ctrl-D; the other way takes two.
+                    file.write(sys.stdin.buffer.read())  # This stops at one Ctrl-D; `copyfileobj` needs two.
                 else:
                     shutil.copyfileobj(sys.stdin.buffer, file)
                 file.flush()
@@ -141,7 +142,7 @@ def _opened(copy: Copy) -> Iterator[str]:
 
 
 def _fetch(shell: Interpreter, copy: Copy, path: str) -> int:
-    """Write rows of a server into a file here. Returns how many."""
+    """Write a server's rows to a local file, and return their count."""
     from duckraft.engine.storage.local_files import write_file
 
     result = shell.session.execute(copy.query)
@@ -153,14 +154,14 @@ def _fetch(shell: Interpreter, copy: Copy, path: str) -> int:
 
 
 def _send(shell: Interpreter, copy: Copy, path: str) -> int:
-    """Insert the rows of a file here into a table of a server, all of them or none. Returns how many."""
+    """Insert a local file's rows into a server's table atomically, and return their count."""
     from ..local_rows import LocalFile
 
     session, file = shell.session, LocalFile(path, copy.options)
     columns = session.execute(f"{copy.query} LIMIT 0").columns
     names = ", ".join(quote_identifier(column.name) for column in columns)
     head = f"INSERT INTO {copy.subject.partition('(')[0]} ({names}) "
-    # The text of a VARIANT does not say of what type it was.
+    # The text of a VARIANT does not preserve its type.
     insert = _insert_values if any("VARIANT" in column.type for column in columns) else _insert_texts
     begins = not session.in_transaction
     if begins:
@@ -181,7 +182,7 @@ def _send(shell: Interpreter, copy: Copy, path: str) -> int:
 def _insert_texts(
     session: Session | RemoteSession, head: str, columns: Sequence[Column], file: LocalFile
 ) -> int:
-    """Many rows as one parameter. Each value as one of its own takes a server forty times as long."""
+    """Insert each batch of rows as one JSON parameter, which is forty times faster than one per value."""
     values = ", ".join(f"CAST(texts[{at}] AS {column.type})" for at, column in enumerate(columns, 1))
     insert = f"{head}SELECT {values} FROM (SELECT unnest(CAST(CAST(? AS JSON) AS VARCHAR[][])) AS texts)"
     return sum(

@@ -1,4 +1,4 @@
-"""Commands that change how results look."""
+"""This module implements the commands that change how results are displayed."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _FORMATS = (*FORMATS, *BINARY_FORMATS)
 
 
 def switched(words: Sequence[str], before: bool) -> bool:
-    """The new state of a switch: the one given, or the other one. Raises CommandError."""
+    """Return a switch's new state: the given one, or else the opposite of `before`. Raises CommandError."""
     if not words:
         return not before
     try:
@@ -119,14 +119,14 @@ _OPTIONS: dict[str, tuple[Callable[[Interpreter, list[str]], None], tuple[str, .
     "max_rows": (_set_max_rows, ()),
     "theme": (_set_theme, tuple(THEMES)),
 }
-"""What sets each option, and the values that Tab offers."""
+"""This maps each option to its setter and its completions."""
 
 
 _WITHOUT_VALUE = {"expanded": "auto", "null": "(the format's default)", "max_rows": "(as many as fit)"}
 
 
 def _shown(name: str, value: bool | str | int | None) -> str:
-    """An option's value as `\\pset` takes it; what is meant without one, in words."""
+    r"""Format an option's value as `\pset` accepts it, or describe the default if it is None."""
     if isinstance(value, bool):
         return "on" if value else "off"
     return _WITHOUT_VALUE[name] if value is None else str(value)

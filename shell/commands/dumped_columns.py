@@ -1,8 +1,7 @@
-"""How `.dump` writes the columns of a table, so that its script makes the same values of them.
+"""This module decides how `.dump` writes each column, so that its script restores the same values.
 
-Most values are their texts. A text does not tell which member of a UNION it is, nor what a VARIANT holds: these go as a
-struct that does, in a text.
-Leaves to others: the statements (`dumping.py`).
+Most values are written as text. Text does not identify a UNION's member or a VARIANT's type, so these are written as
+the text of a struct that does. `dumping.py` generates the statements.
 """
 
 from __future__ import annotations
@@ -42,16 +41,17 @@ _IN_VARIANTS = {
     "TIMESTAMP_MICROS_TZ": "TIMESTAMP WITH TIME ZONE",
     "TIMESTAMP_NANOS_TZ": "TIMESTAMPTZ_NS",
 }
-"""What DuckDB calls types inside of a VARIANT, where that is not their name in SQL."""
+"""This maps DuckDB's names for the types inside a VARIANT to their SQL names, where they differ."""
 
 Query = Callable[[str], Sequence[Sequence[Any]]]
 
 
 @dataclass(frozen=True, slots=True)
 class Dumped:
-    """A column. name: as SQL has it. kind: the type as which it is written. leaving: SQL of what is written.
+    """`Dumped` describes how a column is dumped. `name` is quoted, and `kind` is the type that is written.
 
-    arriving: SQL that makes the value again of the column as it was written; empty if an INSERT does that by itself.
+    `leaving` is the SQL that produces the dumped value. `arriving` is the SQL that restores the original from it, or
+    empty if INSERT's implicit cast does that.
     """
 
     name: str
@@ -61,7 +61,7 @@ class Dumped:
 
 
 def dumped(query: Query, table: str, column: str, kind: str) -> Dumped:
-    """How a column is written. query: gives the rows of a query. Raises errors.Error."""
+    """Return how to dump a column. `query` runs SQL and returns its rows. Raises errors.Error."""
     name = quote_identifier(column)
     if has_literal(kind):
         return Dumped(name, kind, name)
@@ -76,7 +76,7 @@ def dumped(query: Query, table: str, column: str, kind: str) -> Dumped:
         return Dumped(name, "VARCHAR", f"CAST(CAST({leaving} AS {sent}) AS VARCHAR)", arriving)
     if kind != "JSON" and has_type(
         kind, "JSON"
-    ):  # Its text would be read as JSON, which spells it in its own way.
+    ):  # Nested JSON goes through VARCHAR, because a direct cast would reformat it.
         texts = with_texts(kind, "JSON")
         return Dumped(
             name,

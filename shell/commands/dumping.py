@@ -1,8 +1,7 @@
-"""`.schema` and `.dump`: the database as a script that makes it again.
+"""This module implements `.schema` and `.dump`, which print a script that recreates the database.
 
-Promises: a dump has all rows as of one moment, those of tables over groups of nodes as of a second one, and each value
-exactly, also from a server.
-Leaves to others: the statements that make things (`duckraft.definitions`), those that insert (`formats/insert.py`).
+A dump reads distributed tables from one consistent snapshot, and all other tables from another. Every value is exact,
+even from a server. `duckraft.definitions` supplies the DDL, and `formats/insert.py` the INSERT statements.
 """
 
 from __future__ import annotations
@@ -23,11 +22,11 @@ if TYPE_CHECKING:
 
 
 _BEHIND_ROWS = ("unique key", "foreign key", "trigger", "options")
-"""The kinds of statements in `duckraft.definitions` that come behind the rows."""
+"""These kinds of statements in `duckraft.definitions` are printed after the rows."""
 
 
 _TEXTS = '"dumped texts"'
-"""A table that a dump makes and drops again."""
+"""A dump script creates and drops this staging table."""
 _UNPOPULATED = ", populated = 'false');"
 _OVER_GROUPS = re.compile(r" ON GROUPS \([^()]*\);$")
 
@@ -40,9 +39,9 @@ def _print_schema(shell: Interpreter, words: list[str]) -> None:
 
 
 def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple[str, str]], list[str]]:
-    """Print the statements that make what a pattern means, or everything.
+    """Print the DDL of the objects that match a pattern, or of all objects.
 
-    Returns schemas and names of the tables, and the statements that come behind the rows.
+    Return the schema and name of each table to dump, and the statements that must follow the rows.
     """
     condition = matching(words[0], "schema_name", "name") if words else "true"
     found = shell.query(
@@ -53,7 +52,7 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
     for kind, *_, sql in found:
         if kind not in _BEHIND_ROWS:
             shell.output.text(str(sql))
-    # Once a transaction has read tables over groups, it can read no others.
+    # Once a transaction has read distributed tables, it cannot read other tables.
     groups_last = sorted(found, key=lambda row: _OVER_GROUPS.search(str(row[-1])) is not None)
     unreadable = {(schema, name) for _, schema, name, sql in found if str(sql).endswith(_UNPOPULATED)}
     tables = [row[1:3] for row in groups_last if row[0] == "table" and row[1:3] not in unreadable]
@@ -70,9 +69,9 @@ def _dump(shell: Interpreter, words: list[str]) -> None:
 
 
 def _dump_rows(shell: Interpreter, schema: str, name: str) -> None:
-    """Print the INSERT statements of a table, with texts for what SQL has no literal for.
+    """Print a table's INSERT statements, using text for values that have no SQL literal.
 
-    Where a text does not tell which value it is, they fill a table of texts, of which another INSERT makes the values.
+    If some text needs an explicit conversion, the rows fill a staging table, from which another INSERT converts them.
     """
     from .dumped_columns import dumped
 
@@ -102,7 +101,7 @@ def _dump_rows(shell: Interpreter, schema: str, name: str) -> None:
 
 @contextmanager
 def _at_one_moment(shell: Interpreter) -> Iterator[None]:
-    """What is read inside is of one moment, unless a transaction is open that sees it otherwise."""
+    """Run the block in a REPEATABLE READ transaction, unless a transaction is already open."""
     if shell.session.in_transaction:
         yield
         return
@@ -116,7 +115,7 @@ def _at_one_moment(shell: Interpreter) -> Iterator[None]:
 
 @contextmanager
 def _as_inserts(shell: Interpreter) -> Iterator[None]:
-    """Rows are printed as INSERT statements inside, and go by no pager: each table would have one of its own."""
+    """Print rows as INSERT statements within the block, without the pager, which would start for each table."""
     settings = shell.settings
     before = settings.format, settings.insert_into, settings.header, settings.pager
     settings.format, settings.header, settings.pager = "insert", True, "off"

@@ -1,4 +1,4 @@
-"""Commands about how statements are typed."""
+r"""This module implements the editing commands `\e` and `\vi`."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def _edit(shell: Interpreter, words: list[str]) -> None:
 
 
 def _edited(path: Path) -> str:
-    """What is in a file after the user's editor has had it. Raises CommandError, DataError, OSError."""
+    """Open a file in the user's editor and return its new content. Raises CommandError, DataError, OSError."""
     editor = os.environ.get("VISUAL") or os.environ.get("EDITOR") or "vi"
     code = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
     if code:

@@ -1,4 +1,4 @@
-"""Commands that read scripts from files and write results to them."""
+"""This module implements the commands that read scripts from files and write results to files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands about the shell itself: leaving, what was typed, the error before."""
+"""This module implements the commands that quit the shell and show the history or the last error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Help: on the commands of the shell, from their registry, and on statements, from that of the engine."""
+"""This module generates help for shell commands and SQL statements from their registries."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _LEAST_ROOM = 20
 
 
 def overview(commands: Sequence[Command], columns: int | None) -> str:
-    """Commands by their groups. columns: where lines are broken to fit a terminal; None for nowhere."""
+    """Return the list of commands by group, wrapped to `columns` unless that is None."""
     width = max(len(command.usage) for command in commands)
     lines = ["SQL statements end with a semicolon. Shell commands take one line:"]
     for group in Group:
@@ -35,7 +35,7 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
 
 
 def about(command: Command) -> str:
-    """What there is to know about one command."""
+    """Return the detailed help for one command."""
     lines = [command.usage, f"{_GAP}{command.help}"]
     lines += [f"{_GAP}{line}" for line in command.details.splitlines()]
     if command.aliases:
@@ -44,7 +44,7 @@ def about(command: Command) -> str:
 
 
 def statements() -> dict[str, StatementHelp]:
-    """All statements that have help, by their names: SQL, and the admin commands of the engine."""
+    """Return the help for all SQL statements and admin commands, by name."""
     from duckraft.engine.admin import registry
 
     admin = (

@@ -1,4 +1,4 @@
-"""Names with wildcards, as `\\d` and its like take them: `flights`, `main.f*`, `"Odd.Name"`."""
+r"""This module handles the name patterns of `\d` and similar commands: `flights`, `main.f*`, `"Odd.Name"`."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ _WILDCARDS = re.compile(r"[*?\[]")
 
 
 def matching(pattern: str, schema: str, name: str) -> str:
-    """The condition in SQL that a pattern sets on two columns. Raises CommandError.
+    """Return the SQL condition that matches `pattern` against the columns `schema` and `name`.
 
-    `*` and `?` stand for any characters and for one, but not in double quotes. Case makes no difference.
+    Outside double quotes, `*` matches any characters and `?` matches one. Case is ignored. Raises CommandError.
     """
     parts = _parts(pattern)
     if len(parts) > 2:
@@ -28,7 +28,7 @@ def matching(pattern: str, schema: str, name: str) -> str:
 
 
 def _parts(pattern: str) -> list[str]:
-    """What stands between the dots, for GLOB."""
+    """Split a pattern at its unquoted dots into GLOB patterns."""
     parts = [""]
     for quoted, plain, dot in _PART.findall(pattern):
         if dot:

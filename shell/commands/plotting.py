@@ -1,4 +1,4 @@
-"""The command that draws a result."""
+r"""This module implements `\plot`, which draws a result as a chart."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 _ROWS_MAX = 100_000
-"""More points than any terminal can show; a chart of the first ones would tell something wrong."""
+"""No terminal can show more points. Larger results are rejected, because a truncated chart would mislead."""
 _READING = (StatementKind.QUERY, StatementKind.SHOW_CATALOG, StatementKind.ADMIN)
 
 

@@ -1,4 +1,4 @@
-"""Programs of the operating system, run from the shell."""
+"""This module runs external programs from the shell."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def output_of(shell: Interpreter, program: str) -> str:
-    """What a program prints, without its last line breaks. Raises CommandError if it fails."""
+    """Return a program's output without trailing newlines. Raises CommandError if it fails."""
     if shell.settings.safe:
         raise CommandError(f"`{program}` is not allowed with --safe")
     done = subprocess.run(program, shell=True, stdout=subprocess.PIPE, check=False)

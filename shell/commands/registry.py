@@ -1,7 +1,7 @@
-"""Every command of the shell: psql's names are the canonical ones, DuckDB's dot commands mean the same.
+r"""This module registers all shell commands. psql's names are canonical, and DuckDB's dot commands are aliases.
 
-`run_command()` does a line, `\\?` and the page of the reference list what is here, and `completions()` tells the prompt
-what may stand next. A new command is a `Command` in a module of this folder, and that module's place below.
+`run_command()` executes a line, `\?` and the reference page list the commands, and `completions()` serves the prompt.
+To add a command, define a `Command` in a module of this package and list that module below.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def _help(shell: Interpreter, words: list[str]) -> None:
-    """`\\?` tells of this registry, and so stands in it."""
+    r"""Run `\?`, which is defined here because it lists this registry."""
     told = help.about(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
     shell.output.text(told)
 
@@ -49,7 +49,7 @@ COMMANDS: tuple[Command, ...] = (
         group=Group.GENERAL,
         help="List the shell commands, or show help for one.",
         example="\\? \\timing",
-        reading=Reading.LINE,  # The name of a command begins no further one.
+        reading=Reading.LINE,  # A command name as the argument must not start a new command.
         run=_help,
         complete=always(Names.COMMANDS),
     ),
@@ -69,7 +69,7 @@ COMMANDS: tuple[Command, ...] = (
     *files.COMMANDS,
     *copying.COMMANDS,
 )
-"""Every command; help shows them by their groups, in this order."""
+"""The help lists the commands of each group in this order."""
 
 SHORT_FORMS: dict[str, str] = {
     "\\t": "\\pset header",
@@ -87,7 +87,7 @@ SHORT_FORMS: dict[str, str] = {
     ".bail": "\\set ON_ERROR_STOP",
     ".echo": "\\set ECHO",
 }
-"""Names that stand for a command and its first word."""
+"""Each of these names abbreviates a command, often with its first argument."""
 
 _FIT = "tables are fitted to the terminal width; use \\x or \\pset format box to show long values in full"
 _ELSEWHERE: dict[str, str] = {
@@ -96,19 +96,19 @@ _ELSEWHERE: dict[str, str] = {
     ".maxwidth": _FIT,
     ".width": _FIT,
 }
-"""What to do in place of commands that other shells have."""
+"""These hints suggest alternatives to unsupported commands of other shells."""
 
 BY_NAME: dict[str, Command] = {name: command for command in COMMANDS for name in command.names}
 
 
 def spellings() -> dict[str, str]:
-    """Every name that may begin a line, with a sentence about it."""
+    """Return every command name and abbreviation with its one-line help."""
     short = {name: BY_NAME[meaning.split()[0]].help for name, meaning in SHORT_FORMS.items()}
     return {name: command.help for name, command in BY_NAME.items()} | short
 
 
 def command_named(name: str) -> Command:
-    """The command with this name, `\\` or `.` in front or not. Raises CommandError."""
+    r"""Return the command with this name, whose leading `\` or `.` is optional. Raises CommandError."""
     for spelling in (name, f"\\{name}", f".{name}"):
         spelling = SHORT_FORMS.get(spelling, spelling).split()[0]
         if spelling in BY_NAME:
@@ -121,13 +121,13 @@ def command_named(name: str) -> Command:
 
 
 def run_command(shell: Interpreter, line: str) -> None:
-    """Do the commands of one line. Raises CommandError, Quit, StopScript, and what statements raise."""
+    """Run the commands on one line. Raises CommandError, Quit, StopScript and the errors of statements."""
     while line:
         line = _run_first(shell, line)
 
 
 def _run_first(shell: Interpreter, line: str) -> str:
-    """Do the first command of a line, and return what follows it."""
+    """Run the first command on a line, and return the rest of the line."""
     line = line.strip()
     several = line.startswith("\\")
     name, rest = _name_and_rest(line)
@@ -153,7 +153,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
 
 
 def _behind(name: str, rest: str, several: bool) -> str:
-    """What follows a command that is skipped."""
+    """Return the rest of the line after a skipped command."""
     reading = BY_NAME[name].reading if name in BY_NAME else Reading.WORDS
     try:
         return split_arguments(rest, reading, several, {}, str)[1]
@@ -162,15 +162,15 @@ def _behind(name: str, rest: str, several: bool) -> str:
 
 
 def _name_and_rest(line: str) -> tuple[str, str]:
-    """The name that a line begins with, short forms written out; and what follows it."""
-    # Fingers put a semicolon at the end of everything.
+    """Split a line into its command name, with abbreviations expanded, and the rest."""
+    # Users often end a command with a semicolon out of habit.
     name, *rest = line.rstrip(";").split(maxsplit=1)
     full, _, word = SHORT_FORMS.get(name, name).partition(" ")
     return full, " ".join([word, *rest])
 
 
 def completions(shell: Interpreter, line: str) -> Completions:
-    """What may stand at the end of `line`, which begins a command: all there is, not what fits the word begun there."""
+    """Return all completions at the end of a command line, without filtering by the partial word."""
     if " " not in line:
         return spellings()
     name, rest = _name_and_rest(line)

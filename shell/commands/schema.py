@@ -1,4 +1,4 @@
-"""Commands that show what is in the database, and where its shards are."""
+"""This module implements the commands that list database objects and shard placements."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """A query that a pattern can narrow. schema, name: the columns for that. plain: the condition without a pattern."""
+    """A `Listing` is a catalog query that a pattern can filter by its `schema` and `name` columns.
+
+    `plain` is the condition to use without a pattern.
+    """
 
     query: str
     name: str
@@ -25,13 +28,13 @@ class Listing:
     plain: str = "true"
 
     def sql(self, pattern: str = "") -> str:
-        """The whole query. Raises CommandError for a pattern that means nothing."""
+        """Return the complete query. Raises CommandError for an invalid pattern."""
         condition = matching(pattern, self.schema, self.name) if pattern else self.plain
         return f"{self.query} WHERE {condition} ORDER BY ALL"
 
 
 def _here(function: str) -> str:
-    """What a catalog function of DuckDB's lists, without what other attached databases have."""
+    """Return a subquery of a DuckDB catalog function that excludes other attached databases."""
     return f"(FROM {function}() WHERE database_name IN (system.main.current_database(), 'temp', 'system'))"
 
 
@@ -92,7 +95,7 @@ _GRANTS = Listing("FROM duckraft.grants", "object_name", "NULL")
 
 
 def _listing(listing: Listing) -> Callable[[Interpreter, list[str]], None]:
-    """`run` of a command that prints a listing."""
+    """Return the `run` function of a command that prints `listing`."""
 
     def run(shell: Interpreter, words: list[str]) -> None:
         shell.execute(listing.sql(*words))
@@ -106,7 +109,7 @@ def _describe(shell: Interpreter, words: list[str]) -> None:
         return
     found = shell.query(_EVERYTHING.sql(words[0]))
     if not found:
-        # A system table, perhaps; otherwise the error tells what is near.
+        # This may be a system table. Otherwise the error suggests similar names.
         shell.execute(f"DESCRIBE {words[0]}")
         return
     for schema, name, kind, clause, _ in found:
@@ -125,7 +128,7 @@ def _quoted(schema: str, name: str) -> str:
 
 
 def _tell_more(shell: Interpreter, is_it: str, clause: str) -> None:
-    """Keys, indexes and placements of a table. is_it: compares schema and name with the table's."""
+    """Print a table's keys, indexes and placements. `is_it` is SQL that matches its schema and name."""
     tell = shell.output.notice
     tell(clause)
     ((primary_key, colocated_with),) = shell.query(
@@ -149,7 +152,7 @@ def _tell_more(shell: Interpreter, is_it: str, clause: str) -> None:
 
 
 def _numbers(shards: Sequence[int]) -> str:
-    """`shard 2`, `shards 0 to 3` or `shards 0, 2`."""
+    """Format shard numbers as `shard 2`, `shards 0 to 3` or `shards 0, 2`."""
     if len(shards) == 1:
         return f"shard {shards[0]}"
     if len(shards) > 2 and shards[-1] - shards[0] == len(shards) - 1:
@@ -167,7 +170,7 @@ def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
 def _lists(
     name: str, listing: Listing, help_text: str, *aliases: str, offers: Names | None = None
 ) -> Command:
-    """A command that prints a listing, perhaps narrowed by a pattern."""
+    """Return a command that prints a listing, optionally filtered by a pattern."""
     return Command(
         name=name,
         aliases=(f"{name}+", *aliases),

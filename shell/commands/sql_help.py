@@ -1,6 +1,6 @@
-"""Help on the statements of SQL that are no admin commands: what `\\h` shows beside the engine's own registry.
+r"""This module holds the `\h` help for SQL statements. Admin commands have theirs in the engine's registry.
 
-The grammars have what people use, not all that DuckDB takes.
+The grammars cover common usage, not everything that DuckDB accepts.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from duckraft.engine.lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class StatementHelp:
-    """One statement. grammar: with `[ ]` around what may be left out and `|` between alternatives."""
+    """This is the help for one statement. In `grammar`, `[ ]` marks optional parts and `|` alternatives."""
 
     name: str
     grammar: str
@@ -155,4 +155,4 @@ SQL_STATEMENTS = (
         "PREPARE find AS SELECT * FROM customers WHERE id = $1",
     ),
 )
-"""In the order in which help lists them."""
+"""The help lists the statements in this order."""

@@ -1,4 +1,4 @@
-"""Commands that run the statement before them in another way than once."""
+r"""This module implements commands that act on the query buffer, such as `\watch`, `\gexec` and `\gdesc`."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 _EVERY_S = 2.0
 _ROWS_MAX = 100_000
-"""Of a query whose values are run: more are a mistake."""
+r"""`\gexec` rejects a result with more rows than this as a likely mistake."""
 
 
 def _watch(shell: Interpreter, words: list[str]) -> None:
@@ -34,11 +34,11 @@ def _watch(shell: Interpreter, words: list[str]) -> None:
     except KeyboardInterrupt:
         if not shell.output.interactive:
             raise
-        shell.output.notice("")  # The prompt is not to stand behind the terminal's ^C.
+        shell.output.notice("")  # Start a new line after the terminal's ^C echo.
 
 
 def number(word: str, command: str) -> float:
-    """The seconds, or the count, that a word says. Raises CommandError."""
+    """Parse a nonnegative interval or count argument of `command`. Raises CommandError."""
     try:
         found = float(word)
     except ValueError:

@@ -1,4 +1,4 @@
-"""The command that shows what a database is doing."""
+r"""This module implements `\top`, which shows live database activity."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def _top(shell: Interpreter, words: list[str]) -> None:
         )
     from ..top.screen import show
 
-    with suppress(KeyboardInterrupt):  # That ends it, too.
+    with suppress(KeyboardInterrupt):  # Ctrl-C is a normal way to quit.
         show(shell.database.session, every_s)
 
 

@@ -1,4 +1,4 @@
-"""Commands for variables: setting them, by hand or from the row of a query, and printing texts with them."""
+"""This module implements the commands that set variables, directly or from a query, and print text."""
 
 from __future__ import annotations
 

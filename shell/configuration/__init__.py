@@ -1,1 +1,1 @@
-"""User setup: the configuration file, the startup script, and completion for the system shell."""
+"""This package handles user setup: the configuration file, the startup script and system shell completion."""

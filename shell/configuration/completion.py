@@ -1,4 +1,4 @@
-"""`duckraft completion`: what bash, zsh and fish need to complete command lines."""
+"""This module implements `duckraft completion`, which provides tab completion for bash, zsh and fish."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import click
 from click.shell_completion import get_completion_class
 
 VARIABLE = "_DUCKRAFT_COMPLETE"
-"""Set by the system's shell when it asks for completions."""
+"""The system shell sets this environment variable when it requests completions."""
 
 _SET_UP = {
     "bash": 'eval "$(duckraft completion bash)"      in ~/.bashrc',
@@ -25,13 +25,13 @@ _SET_UP = {
 def completion_command(shell: str) -> int:
     """Print a tab completion script for SHELL."""
     kind = get_completion_class(shell)
-    assert kind is not None  # They are click's own.
+    assert kind is not None  # click supports all of these shells.
     click.echo(kind(click.get_current_context().command, {}, "duckraft", VARIABLE).source())
     return 0
 
 
 def answer(whole: click.Command, instruction: str) -> int:
-    """Print what may stand where the cursor is, and return the exit code. instruction: the value of VARIABLE."""
+    """Print the completions at the cursor, and return the exit code. `instruction` is the value of `VARIABLE`."""
     from click.shell_completion import shell_complete
 
     return shell_complete(whole, {}, "duckraft", VARIABLE, instruction)

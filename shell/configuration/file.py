@@ -1,14 +1,13 @@
-"""The user's `config.toml`, and where it lies.
+"""This module locates and reads the user's `config.toml`.
 
-    [shell]                     # options of the command line, by their long names
+    [shell]                     # command-line options, by their long names
     format = "box"
     timing = true
 
     [services]                  # short names of servers: duckraft service=shop
     shop = "duckraft://ada@db.example.org?sslmode=verify-full"
 
-Promises: what is in the file and means nothing is an error that names it; a file with a password in it is refused if
-others may read it.
+An unrecognized entry raises an error that names it. A password is rejected if other users can read the file.
 """
 
 from __future__ import annotations
@@ -25,21 +24,21 @@ from duckraft.engine.errors import DataError, Error, ProgrammingError
 from duckraft.engine.storage.text_files.small import read_small
 
 OPTIONS = ("color", "format", "no-header", "null", "quiet", "theme", "timing")
-"""What the section `shell` may have. All of it is about looks, so that no statement does something else by it."""
+"""The `shell` section allows only these display options, so it cannot change what a statement does."""
 
 
 def configuration_folder() -> Path:
-    """The platform's place for it, such as `~/.config/duckraft`."""
+    """Return the platform's configuration directory, such as `~/.config/duckraft`."""
     return user_config_path("duckraft", appauthor=False)
 
 
 def startup_script() -> Path:
-    """What the interactive shell runs before its first prompt, if there is such a file."""
+    """Return the path of the optional script that the interactive shell runs before its first prompt."""
     return configuration_folder() / "rc.sql"
 
 
 def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
-    """The options in the file, by the names that click gives their parameters. Raises ProgrammingError."""
+    """Return the file's shell options, keyed by click's parameter names. Raises ProgrammingError."""
     path, section = _section("shell")
     named = {option.lstrip("-"): one for one in parameters for option in one.opts if option.startswith("--")}
     found = {}
@@ -60,7 +59,7 @@ def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
 
 
 def service_url(name: str) -> str:
-    """The URL that the file gives a service. Raises ProgrammingError, OperationalError."""
+    """Return the URL configured for a service. Raises ProgrammingError, OperationalError."""
     from duckraft.proxy.client.target import Target, check_private
 
     path, services = _section("services")
@@ -74,7 +73,7 @@ def service_url(name: str) -> str:
 
 
 def _section(name: str) -> tuple[Path, dict[str, Any]]:
-    """The file, and one section of it, which is empty if there is none."""
+    """Return the file's path and the named section, which is empty if it is missing."""
     path = configuration_folder() / "config.toml"
     try:
         content = tomllib.loads(read_small(path))

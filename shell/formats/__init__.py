@@ -1,4 +1,4 @@
-"""Output formats, one module each, registered by name in `FORMATS` and `BINARY_FORMATS`.
+"""This package has one module per output format, registered by name in `FORMATS` and `BINARY_FORMATS`.
 
 A format is a function over columns of strings. The strings are built from Python values or, for large results, from
 Arrow. Importing Arrow takes 0.15 s, so `-c 'SELECT 1'` avoids it.
@@ -19,9 +19,9 @@ _F = TypeVar("_F")
 
 
 class _Formats(Mapping[str, _F], Generic[_F]):
-    """Formats by name. Each is loaded when it is asked for: most runs of the shell need one.
+    """This mapping imports each format on first use, since most runs of the shell need only one.
 
-    modules: where each is, as `FORMAT`.
+    `modules` maps each name to the module that defines the format as `FORMAT`.
     """
 
     def __init__(self, modules: dict[str, str]) -> None:
@@ -55,10 +55,10 @@ FORMATS: Mapping[str, Format] = _Formats(
         "insert": "insert",
     }
 )
-"""Every format of text, in the order in which help lists them."""
+"""These are the text formats, in the order in which the help lists them."""
 
 BINARY_FORMATS: Mapping[str, WriteFile] = _Formats({"parquet": "parquet", "arrow": "arrow_file"})
-"""Those that go into files."""
+"""These formats can be written only to files or pipes."""
 
 BY_SUFFIX = {
     ".csv": "csv",
@@ -74,7 +74,7 @@ BY_SUFFIX = {
     ".arrow": "arrow",
     ".feather": "arrow",
 }
-"""The format that the end of a file's name means."""
+"""This maps each file extension to the format that it implies."""
 
 ALIASES = {
     "aligned": "table",
@@ -85,6 +85,6 @@ ALIASES = {
     "jsonlines": "jsonl",
     "ndjson": "jsonl",
 }
-"""What psql and DuckDB call some of the formats."""
+"""This maps psql's and DuckDB's format names to duckraft's."""
 
 __all__ = ["ALIASES", "BINARY_FORMATS", "BY_SUFFIX", "FORMATS", "Format", "Screen", "Style", "table_name"]

@@ -1,9 +1,8 @@
-"""Columns side by side, all rows of them, with plain or drawn lines.
+"""This module renders all rows in aligned columns, with plain or box-drawing lines.
 
-Promises: nothing is left out. The first rows (at least `SAMPLE_ROWS`, if there are so many) fix the widths and are kept
-until then; later rows stream, and one that is wider than its column sticks out. Of rows that come as things
-happen none is kept: columns grow, and the header comes again.
-Leaves to others: tables that fit a terminal (`fitted.py`).
+The first `SAMPLE_ROWS` or more rows are buffered to fix the column widths. Later rows are streamed, and a wider value
+overflows its column. A live result is never buffered: its columns grow, and the header is repeated. `fitted.py` renders
+tables that must fit a terminal.
 """
 
 from __future__ import annotations
@@ -19,12 +18,12 @@ from .format import Style
 from .value_types import parse_type
 
 SAMPLE_ROWS = 10_000
-"""How many rows are looked at before the widths of the columns are fixed."""
+"""This many rows are sampled before the column widths are fixed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Lines:
-    """What lies around cells. Each rule: its left end, the line, a crossing, its right end; empty for no rule."""
+    """`Lines` is a border style. Each rule is empty or four characters: left end, line, crossing, right end."""
 
     left: str
     between: str
@@ -34,7 +33,7 @@ class Lines:
     bottom: str = ""
 
     def rule(self, ends: str, widths: Sequence[int]) -> str:
-        """A whole rule over columns of these widths."""
+        """Return a horizontal rule across columns of these widths."""
         if not ends:
             return ""
         crossing = ends[2].join(ends[1] * (width + 2) for width in widths)
@@ -46,7 +45,7 @@ DRAWN = Lines("│", "│", "│", "┌─┬┐", "├─┼┤", "└─┴┘
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, lines: Lines) -> Iterator[str]:
-    """The table."""
+    """Yield the text of an aligned table with the border style `lines`."""
     names = [show_controls(column.name) for column in columns]
     is_number = [parse_type(column.type).is_number for column in columns]
     null = style.null_or("NULL")

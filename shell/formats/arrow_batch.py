@@ -1,6 +1,6 @@
-"""Rows of Arrow as columns of texts, made by DuckDB and joined by Arrow: no value becomes an object of Python's.
+"""This module formats Arrow rows without creating Python objects: DuckDB makes the strings, and Arrow joins them.
 
-Only a column with texts that need a change, or that are not ASCII where widths count, is looked at one by one.
+Python handles individual values only if they need escaping, or if display widths are needed for non-ASCII text.
 """
 
 from __future__ import annotations
@@ -22,15 +22,14 @@ from .value_types import parse_type
 
 
 def _compute() -> Any:
-    """Arrow's functions. They are made when they are imported, which takes a while, and a table that fits a terminal
-    needs none of them."""
+    """Return `pyarrow.compute`. Imported lazily: it is slow to load, and a fitted table does not need it."""
     import pyarrow.compute
 
     return pyarrow.compute
 
 
 def _array(texts: Iterable[str]) -> pa.Array:
-    """An array of texts. Arrow's own way from Python's values imports pandas where there is one."""
+    """Build a string array without `pa.array`, which imports pandas if it is installed."""
     values = [text.encode() for text in texts]
     offsets = array("q", accumulate(map(len, values), initial=0))
     return pa.LargeStringArray.from_buffers(
@@ -46,7 +45,7 @@ _NOTHING = _scalar("")
 
 
 class ArrowTexts(Texts):
-    """A column as an array."""
+    """`ArrowTexts` is a column of strings in an Arrow array."""
 
     def __init__(self, texts: pa.Array) -> None:
         self.array = texts
@@ -96,7 +95,7 @@ class ArrowTexts(Texts):
 
 
 class ArrowBatch(Batch):
-    """Rows of a record batch. printer: makes texts of them."""
+    """An `ArrowBatch` wraps a record batch, which `printer` converts to strings."""
 
     def __init__(self, rows: pa.RecordBatch, printer: Printer) -> None:
         self._rows = rows
@@ -118,7 +117,7 @@ class ArrowBatch(Batch):
         return [ArrowTexts(column) for column in self._printer.printed(self._rows)]
 
     def cells(self) -> list[list[str | None]]:
-        """See `Batch`. Python has made texts of integers and strings before DuckDB has read what to do with them."""
+        """See `Batch`. Python formats a few integers and strings faster than DuckDB can prepare a query."""
         rows, expressions = self._rows, self._printer.expressions
         found = {
             at: [None if value is None else str(value) for value in rows.column(at).to_pylist()]
@@ -143,13 +142,13 @@ class ArrowBatch(Batch):
         else:
             parts = [part for pair in zip(arrays, [*inner, _NOTHING], strict=True) for part in pair]
             rows = pc.binary_join_element_wise(*parts, _NOTHING)
-        # The texts of an array lie one behind the other, so that its buffer is the answer.
+        # An array's strings are contiguous, so its data buffer is the result.
         text = pc.binary_join_element_wise(before, rows, after, _NOTHING)
         return bytes(text.buffers()[2]).decode()
 
 
 def printer(columns: Sequence[Column], as_json: bool) -> Printer:
-    """What makes texts of columns: as DuckDB prints them, or JSON as `values.py` has it. None of those is nested."""
+    """Return a printer that formats columns as DuckDB's text, or non-nested ones as the JSON of `values.py`."""
     return Printer([_json(column.type) if as_json else _printed(column.type) for column in columns])
 
 
@@ -157,7 +156,7 @@ _PRINTED = "CAST({} AS VARCHAR)"
 
 
 def _printed(type_name: str) -> str:
-    # It comes as a DECIMAL(38, 0), for which the least of its values is too small.
+    # A HUGEINT arrives as DECIMAL(38, 0), whose range excludes its smallest value.
     return "CAST(CAST({} AS HUGEINT) AS VARCHAR)" if type_name == "HUGEINT" else _PRINTED
 
 
@@ -171,7 +170,7 @@ def _json(type_name: str) -> str:
     if kind.is_number or kind.name == "BOOLEAN":
         return _printed(type_name)
     if kind.name == "JSON":
-        # A line break can only stand between its tokens, where a blank does as well.
+        # In JSON a line break can only occur between tokens, where a space is equivalent.
         return "translate(CAST({} AS VARCHAR), chr(10) || chr(13), '  ')"
     text = _PRINTED
     if kind.name.startswith("TIMESTAMP"):

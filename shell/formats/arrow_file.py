@@ -1,4 +1,4 @@
-"""Files of Arrow's IPC format, also known as Feather."""
+"""This module writes files in Arrow's IPC format, also known as Feather."""
 
 from __future__ import annotations
 
@@ -14,28 +14,28 @@ if TYPE_CHECKING:
 
 
 class _Counted(io.RawIOBase):
-    """A file that knows how much was written to it, which a pipe does not."""
+    """This wrapper counts written bytes to provide `tell`, which a pipe lacks."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
         self._bytes = 0
 
     def writable(self) -> bool:
-        """Always."""
+        """Return True."""
         return True
 
     def write(self, data: Any) -> int:
-        """Write all of it."""
+        """Write all of `data` and return its length."""
         self._bytes += self._file.write(data)
         return len(data)
 
     def tell(self) -> int:
-        """How many bytes were written."""
+        """Return the number of bytes written."""
         return self._bytes
 
 
 def write(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str) -> None:
-    """Write the file."""
+    """Write the batches to `path` as an Arrow IPC file."""
     import pyarrow as pa
 
     with Path(path).open("wb") as file, pa.ipc.new_file(_Counted(file), schema) as writer:

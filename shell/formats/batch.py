@@ -1,8 +1,8 @@
-"""Rows as columns of texts: what formats work on, whether the rows came as Python values or as Arrow.
+"""This module defines the columns of strings that formats work on, whether rows are Python values or Arrow.
 
-Promises: a format is written once and is fast for both. Values become texts only when a format asks for them, so that
-rows that are merely counted cost next to nothing.
-Leaves to others: the two kinds (`value_batch.py`, `arrow_batch.py`), and which of them a result gives (`reading.py`).
+Each format is thus written once and is fast for both. Values are converted only on demand, so rows that are merely
+counted are almost free. `value_batch.py` and `arrow_batch.py` are the implementations, and `reading.py` chooses between
+them.
 """
 
 from __future__ import annotations
@@ -14,64 +14,64 @@ from typing import Any
 
 
 class Texts(ABC):
-    """The texts of one column; NULL is none of them."""
+    """`Texts` holds the formatted values of one column, with NULL distinct from any string."""
 
     @abstractmethod
     def filled(self, null: str) -> Texts:
-        """The same with a text for NULL."""
+        """Return the column with each NULL replaced by `null`."""
 
     @abstractmethod
     def changed(self, special: re.Pattern[str], change: Callable[[str], str]) -> Texts:
-        """The same, but changed where `special` is found. NULL stays.
+        """Return the column with `change` applied to each value in which `special` matches. NULLs are kept.
 
-        special: what Python's and RE2's regular expressions both know.
+        `special` must be valid in both Python's `re` and RE2.
         """
 
     @abstractmethod
     def enclosed(self, before: str, after: str) -> Texts:
-        """The same with a text before and after each. NULL stays."""
+        """Return the column with a prefix and a suffix added to each value. NULLs are kept."""
 
     @abstractmethod
     def padded(self, width: int, right: bool) -> Texts:
-        """The same, filled with blanks to `width` columns of a terminal, at the left if `right`. It has no NULL."""
+        """Return the column padded to display width `width`, right-aligned if `right`. It must have no NULLs."""
 
     @abstractmethod
     def width(self) -> int:
-        """How many columns of a terminal the widest takes. It has no NULL."""
+        """Return the display width of the widest value. The column must have no NULLs."""
 
     @abstractmethod
     def to_list(self) -> list[str | None]:
-        """One by one."""
+        """Return the values as a list, with None for NULL."""
 
 
 class Batch(ABC):
-    """Some rows of a result, at least one."""
+    """A `Batch` holds one or more rows of a result."""
 
     @abstractmethod
     def __len__(self) -> int:
-        """How many."""
+        """Return the number of rows."""
 
     @abstractmethod
     def part(self, start: int, stop: int) -> Batch:
-        """The rows from `start` to before `stop`."""
+        """Return the rows from `start` up to but excluding `stop`."""
 
     @abstractmethod
     def followed_by(self, others: Sequence[Any]) -> Batch:
-        """Its rows and those of others of the same result, as one. They are of the same class."""
+        """Return this batch concatenated with `others`, which are of the same class and result."""
 
     @abstractmethod
     def texts(self) -> Sequence[Texts]:
-        """The columns."""
+        """Return the formatted columns."""
 
     def cells(self) -> list[list[str | None]]:
-        """The same, for who looks at each text of a few rows."""
+        """Return the formatted columns as lists, for callers that inspect each value of a few rows."""
         return [texts.to_list() for texts in self.texts()]
 
     @abstractmethod
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
-        """All rows as one text: `between[0]`, a cell of the first column, `between[1]`, and so on. None has NULL."""
+        """Join all rows into one string, with each row's cells interleaved with `between`. No cell may be NULL."""
 
 
 def every(separator: str, count: int, before: str = "", after: str = "\n") -> list[str]:
-    """What `joined` puts between `count` columns, if that is always the same."""
+    """Return the `between` argument of `joined` for `count` columns with a uniform separator."""
     return [before, *[separator] * (count - 1), after]

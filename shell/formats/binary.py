@@ -1,4 +1,4 @@
-"""What a format is that is no text: a function that writes a file, which holds one result."""
+"""This module defines a binary format as a function that writes one result to a file."""
 
 from __future__ import annotations
 
@@ -9,4 +9,4 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 WriteFile: TypeAlias = "Callable[[pa.Schema, Iterator[pa.RecordBatch], str], object]"
-"""Writes batches of a schema into the file of this name, which may be a pipe."""
+"""Such a function writes batches with the given schema to the given path, which may be a pipe."""

@@ -1,4 +1,4 @@
-"""All rows in a table with drawn lines."""
+"""This format prints all rows in a table with box-drawing lines."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The table."""
+    """Yield the text of the table."""
     return aligned.render(columns, batches, style, aligned.DRAWN)
 
 

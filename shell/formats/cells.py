@@ -1,7 +1,7 @@
-"""Text in the cells of a terminal: how wide it is, filling it up, cutting it, and what must not get there as it is.
+r"""This module measures, pads, truncates and escapes text for a terminal.
 
-Promises: control characters never reach the terminal from a value: they show as `\\x1b`, `\\n` and so on, and so do the
-invisible ones that turn the direction of a text. The table of character widths is loaded only when a text is not ASCII.
+Control characters in a value never reach the terminal. They appear as `\x1b`, `\n` and so on, as do bidirectional text
+controls. The table of character widths is loaded only for non-ASCII text.
 """
 
 from __future__ import annotations
@@ -9,12 +9,12 @@ from __future__ import annotations
 import re
 
 CONTROLS = re.compile("[\x00-\x1f\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
-"""What a terminal would do something for, or show as something else."""
+"""This matches the characters that a terminal would interpret or that would disguise other text."""
 _NAMED = {"\t": "\\t", "\r": "\\r", "\n": "\\n"}
 
 
 def display_width(text: str) -> int:
-    """How many columns of a terminal `text` (one line without control characters) takes."""
+    """Return the width in terminal columns of one line of text without control characters."""
     if text.isascii():
         return len(text)
     from wcwidth import wcswidth
@@ -24,13 +24,13 @@ def display_width(text: str) -> int:
 
 
 def pad(text: str, width: int, right: bool = False) -> str:
-    """`text` filled with blanks to `width` columns, at its left if `right`."""
+    """Pad `text` with spaces to `width` columns, right-aligned if `right`."""
     blanks = " " * (width - display_width(text))
     return blanks + text if right else text + blanks
 
 
 def cut(text: str, width: int) -> str:
-    """`text` if it takes at most `width` columns (from 1), else its beginning and `…`."""
+    """Truncate `text` to `width` columns (at least 1), ending it with `…` if it was cut."""
     if display_width(text) <= width:
         return text
     from wcwidth import iter_graphemes
@@ -45,7 +45,7 @@ def cut(text: str, width: int) -> str:
 
 
 def show_controls(text: str) -> str:
-    """`text` with its control characters made visible."""
+    """Return `text` with its control characters escaped."""
     return text if text.isprintable() else CONTROLS.sub(_shown, text)
 
 

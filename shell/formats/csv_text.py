@@ -1,9 +1,10 @@
-"""Comma-separated values as RFC 4180 has them, with lines that end in a bare line feed; or with another separator.
+"""This format prints RFC 4180 CSV, but with bare line feeds and a configurable separator.
 
-Promises: NULL and the empty string stay apart: NULL is the text given (by default nothing at all), a string that is
-empty or equal to that text is quoted. DuckDB and PostgreSQL read it back so.
-Without formulas, a text that a spreadsheet would compute has a `'` in front, and so has one that looks like that
-already: who takes away the first `'` of each has the texts again.
+NULL stays distinct from the empty string. It is printed as the NULL text, by default nothing, and a string that is
+empty or equal to that text is quoted. DuckDB and PostgreSQL read this back correctly.
+
+With `formulas` off, a `'` is prefixed to text that a spreadsheet would evaluate, and to text that already looks escaped
+in this way. Removing the first `'` from each such value restores the original.
 """
 
 from __future__ import annotations
@@ -18,7 +19,7 @@ from .format import Format, Style
 from .value_types import parse_type
 
 _FORMULA = re.compile("^'*[-=+@\t\r\n\uff1d\uff0b\uff0d\uff20]")
-"""The last four are as wide as Chinese characters."""
+"""The last four characters are the full-width forms of `=`, `+`, `-` and `@`."""
 _NUMBER = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?")
 
 
@@ -31,7 +32,7 @@ def _quote(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The header, then a record a row."""
+    """Yield the header and then one record per row."""
     null = style.null_or("")
     special = re.compile(f'["\r\n{re.escape(style.separator)}]|^$|^{re.escape(null)}$')
     is_number = [parse_type(column.type).is_number for column in columns]

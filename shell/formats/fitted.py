@@ -1,11 +1,11 @@
-"""A table that fits a terminal: where there are too many rows or columns, some are left out.
+"""This module renders a table that fits the terminal by omitting rows and columns.
 
-Of the rows those in the middle are. Of the columns the first ones stay, which say most, and the last one, which is
+The middle rows are omitted. The first columns stay, as they are the most informative, and so does the last, which is
 often what a query adds to `*`.
 
-Promises: no line is wider than the terminal, unless that is too narrow for one column; numbers are shown whole or not
-at all; a text that was cut ends with `…`. The table says how many rows and columns there are, and how many it shows. A
-result that is one long text is printed as that. Only the rows that are shown become texts, the others are counted.
+No line is wider than the terminal, unless not even one column fits. Numbers are shown whole or not at all, and
+truncated text ends with `…`. A footer gives the total and shown counts. A result that is one long string is printed
+without a table. Only the rows shown are formatted; the others are just counted.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from .theme import Theme
 from .value_types import parse_type
 
 NARROW = 20
-"""Columns are not cut to less than this before some are left out."""
+"""Columns are truncated down to this width before any is omitted."""
 _TYPE_WIDTH = 14
-"""A longer name of a type than `decimal(38,10)` is cut rather than that it widens a column."""
+"""A type name longer than `decimal(38,10)` is truncated rather than widening its column."""
 _GAP = "⋮"
 
 
 @dataclass(frozen=True, slots=True)
 class _Shown:
-    """A column as it is shown. cells: None for NULL. gap: it stands for those that were left out."""
+    """`_Shown` is a displayed column. A cell of None is NULL; `gap` marks the placeholder for omitted columns."""
 
     name: str
     type: str
@@ -42,7 +42,7 @@ class _Shown:
     gap: bool = False
 
     def natural_width(self, null: str) -> int:
-        """How wide it would be with everything in it."""
+        """Return the width that the column needs without truncation."""
         texts = (null if cell is None else cell for cell in self.cells)
         return max(display_width(self.name), min(len(self.type), _TYPE_WIDTH), *map(display_width, texts), 1)
 
@@ -53,7 +53,7 @@ _LEFT_OUT = _Shown("…", "…", (), False, gap=True)
 def render(
     columns: Sequence[Column], batches: Iterable[Batch], style: Style, screen: Screen
 ) -> Iterator[str]:
-    """The table, in one piece."""
+    """Yield the whole table in one piece, and then its footer."""
     top, bottom, count = _ends(batches, screen.max_rows)
     if len(columns) == count == 1:
         text = top[0].cells()[0][0] or ""
@@ -76,7 +76,7 @@ def render(
 
 
 def has_room(columns: Sequence[Column], rows: Batch, style: Style, screen: Screen) -> bool:
-    """Whether a table that begins with these rows shows all columns."""
+    """Return whether a table that begins with these rows can show all columns."""
     shown = _columns(columns, [rows.part(0, min(len(rows), screen.max_rows or len(rows)))])
     fitting, _ = fit(shown, show_controls(style.null_or("NULL")), screen.width)
     return not any(one.gap for one in fitting)
@@ -87,7 +87,7 @@ def _count(count: int, shown: int, what: str) -> str:
 
 
 def _ends(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch], list[Batch], int]:
-    """The rows to show, those before and those after the gap, and how many there are. Without a gap all are before."""
+    """Return the rows to show before and after the gap, and the total count. Without a gap, all are before."""
     first: list[Batch] = []
     last: deque[Batch] = deque()
     count = in_last = 0
@@ -113,7 +113,7 @@ def _ends(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch], list[Ba
 
 
 def _slice(batches: Sequence[Batch], start: int, stop: int | None) -> list[Batch]:
-    """Rows of several batches, chosen as from a list."""
+    """Return the rows `[start:stop]` of the concatenated batches."""
     total = sum(map(len, batches))
     first, beyond, _ = slice(start, stop).indices(total)
     found, at = [], 0
@@ -128,7 +128,7 @@ def _slice(batches: Sequence[Batch], start: int, stop: int | None) -> list[Batch
 def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown]:
     cells: list[list[str | None]] = [[] for _ in columns]
     if batches:
-        # All at once: to make texts of a few rows costs as much as of many.
+        # Format all batches at once, because a few rows cost as much as many.
         cells = [
             [text if text is None else show_controls(text) for text in texts]
             for texts in batches[0].followed_by(batches[1:]).cells()
@@ -145,7 +145,7 @@ def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown
 
 
 def fit(columns: Sequence[_Shown], null: str, available: int) -> tuple[list[_Shown], list[int]]:
-    """The columns that fit into a line, and their widths."""
+    """Return the columns that fit in `available` terminal columns, and their widths."""
     chosen = list(columns)
     natural = [column.natural_width(null) for column in columns]
     least = [
@@ -160,7 +160,7 @@ def fit(columns: Sequence[_Shown], null: str, available: int) -> tuple[list[_Sho
         else:
             chosen[gap], natural[gap], least[gap] = _LEFT_OUT, 1, 1
     room = available - 3 * len(chosen) - 1
-    # All texts are cut to the same width, the largest that leaves room for the others.
+    # All text columns are truncated to the same width: the largest at which the table fits.
     cap = max(natural)
     cuttable = [not column.is_number and not column.gap for column in chosen]
 
@@ -178,12 +178,12 @@ def fit(columns: Sequence[_Shown], null: str, available: int) -> tuple[list[_Sho
 def _lines(
     columns: Sequence[_Shown], widths: Sequence[int], gap_after: int | None, null: str, style: Style
 ) -> Iterator[str]:
-    """The lines of the table. gap_after: how many rows are before those that were left out."""
+    """Yield the lines of the table. `gap_after` is the number of rows before the omitted ones."""
     theme = style.theme
     border = theme.paint(theme.quiet, DRAWN.between)
 
     def line(cells: Iterable[tuple[str, str, bool]]) -> str:
-        """A line of cells: text, colour, whether it stands at the right."""
+        """Render a line from cells given as (text, color, right-aligned)."""
         parts = [
             _painted(theme, colour, cut(text, width), width, right)
             for (text, colour, right), width in zip(cells, widths, strict=True)
@@ -213,7 +213,7 @@ def _lines(
 
 
 def _painted(theme: Theme, colour: str, text: str, width: int, right: bool) -> str:
-    """A cell of `width` columns; only its text is painted, not the blanks."""
+    """Pad a cell to `width` columns, coloring only its text."""
     blanks = " " * (width - display_width(text))
     painted = theme.paint(colour, text)
     return blanks + painted if right else painted + blanks

@@ -1,8 +1,8 @@
-"""What a format is: a function from columns and batches of rows to pieces of text.
+"""This module defines a text format as a function from columns and batches of rows to pieces of text.
 
-Promises: formats know neither files nor terminals; they yield text, which ends with a newline, as the rows come, so
-that a large result needs the memory of a few batches (`aligned.py` says what it keeps beyond that).
-Leaves to others: where the text goes (`output.py`), how one value looks (`values.py`, `engine/storage/printing.py`).
+Formats perform no I/O. They yield newline-terminated text as rows arrive, so a large result needs memory for only a few
+batches, apart from the sample in `aligned.py`. `output.py` writes the text, and `values.py` and
+`engine/storage/printing.py` format single values.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from .theme import MONO, Theme
 
 @dataclass(frozen=True, slots=True)
 class Screen:
-    """The terminal that a result is for.
+    """A `Screen` describes the terminal that a result must fit.
 
-    max_rows: how many rows are shown; 0 for all. expands: one value a line where not all columns fit.
+    `max_rows` limits the rows shown, with 0 for all. `expands` switches to one value per line if not all columns fit.
     """
 
     width: int
@@ -32,11 +32,11 @@ class Screen:
 
 @dataclass(frozen=True, slots=True)
 class Style:
-    """What the user chose.
+    """A `Style` holds the output options for one result.
 
-    null: text for NULL; None for the format's own. separator: between the values of csv. formulas: whether texts of csv
-    may be such to a spreadsheet. screen: None if there is no terminal. table: the name for INSERT, as SQL has it.
-    is_live: rows come as things happen, so none may wait for later ones.
+    `null` is the text for NULL, or None for the format's default. `separator` is the CSV separator, and `formulas`
+    leaves spreadsheet formulas in CSV unescaped. `screen` is None without a terminal. `table` is the quoted table name
+    for INSERT. `is_live` marks a live stream, whose rows must not be buffered.
     """
 
     header: bool = True
@@ -49,12 +49,12 @@ class Style:
     is_live: bool = False
 
     def null_or(self, default: str) -> str:
-        """The text for NULL, where the format's own is `default`."""
+        """Return the configured text for NULL, or else the format's `default`."""
         return default if self.null is None else self.null
 
 
 def table_name(text: str) -> str:
-    """A name of a table as SQL has it, whatever is in it. A dot stands between a schema and a name."""
+    """Quote a table name for SQL, treating a dot as the separator between schema and name."""
     return ".".join(map(quote_identifier, text.split(".")))
 
 
@@ -63,10 +63,11 @@ Render: TypeAlias = Callable[[Sequence[Column], Iterable[Batch], Style], Iterato
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """One format.
+    """A `Format` is a text format's render function and its properties.
 
-    counts_rows: people read it, so a row count helps them. takes_json: the texts of its cells are JSON.
-    paints: it uses the theme, and lets no control character of a value through; a terminal gets no others as they are.
+    `counts_rows` requests a row count, for formats that people read. `takes_json` requests cells encoded as JSON.
+    `paints` means that the format applies the theme and escapes control characters itself; the output of other formats
+    is escaped before it reaches a terminal.
     """
 
     render: Render

@@ -1,4 +1,4 @@
-"""A table in HTML, for a page that has the rest. NULL is `<em>NULL</em>`, which no value is."""
+"""This format prints an HTML table fragment. NULL is `<em>NULL</em>`, which no value can produce."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .cells import CONTROLS, show_controls
 from .format import Format, Style
 
 _ESCAPES = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;", "'": "&#39;"})
-"""Python's module html would load all names of characters, at each start of the shell."""
+"""This replaces Python's `html` module, which would load all entity names on import."""
 _SPECIAL = re.compile(f"{CONTROLS.pattern}|[&<>\"']")
 
 
@@ -21,7 +21,7 @@ def _cell(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The table, a line each row."""
+    """Yield the HTML table, with one line per row."""
     null = f"<em>{_cell(style.null_or('NULL'))}</em>"
     between = every("</td><td>", len(columns), "<tr><td>", "</td></tr>\n")
     yield "<table>\n"

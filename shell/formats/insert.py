@@ -1,4 +1,4 @@
-"""INSERT statements of many rows, one a line, that duckraft, DuckDB and PostgreSQL take."""
+"""This format prints multi-row INSERT statements, one row per line, for duckraft, DuckDB and PostgreSQL."""
 
 from __future__ import annotations
 
@@ -12,26 +12,26 @@ from .format import Format, Style
 from .value_types import parse_type
 
 ROWS = 500
-"""In one statement: each takes a database about as long as a dozen more rows do."""
+"""Each statement has this many rows. The overhead of a statement is about that of a dozen rows."""
 _QUOTE = re.compile("'")
 _FRAGILE = re.compile("[\r\n\\x00]")
-"""What editors and other shells change or stumble over."""
+"""Editors and other shells may alter or mishandle these characters."""
 _NO_NUMBER = re.compile("^(?:-?[in]|-0(?:\\.0)?$)")
-"""What a FLOAT can be besides a number: `inf`, `-inf`, `nan`, and a zero whose sign a number would lose."""
+"""These floats have no numeric literal and must be quoted: `inf`, `-inf`, `nan` and negative zero."""
 
 
 def has_literal(type_name: str) -> bool:
-    """Whether values of this DuckDB type stand in SQL as they are printed, without quotes."""
+    """Return whether values of this DuckDB type are valid SQL as printed, without quotes."""
     kind = parse_type(type_name)
     return kind.is_number or kind.name == "BOOLEAN"
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The statements. Without a header they do not name the columns."""
+    """Yield the INSERT statements, which list the columns only if `style.header` is set."""
     names = f" ({', '.join(quote_identifier(column.name) for column in columns)})" if style.header else ""
     between = every(", ", len(columns), ",\n(", ")")
     is_bare = [has_literal(column.type) for column in columns]
-    count = 0  # Rows in the statement that is not finished.
+    count = 0  # This counts the rows in the current statement.
     for batch in batches:
         start = 0
         while start < len(batch):
@@ -58,7 +58,10 @@ def _doubled(text: str) -> str:
 
 
 def _robust(literal: str) -> str:
-    """The same string with escapes. There is none for a NUL, and many operators `||` would be nested too deeply."""
+    """Rewrite a string literal with backslash escapes.
+
+    NUL has no escape, so it is inserted by `concat_ws`; a long chain of `||` would nest too deeply.
+    """
     escaped = literal.replace("\\", "\\\\").replace("\r", "\\r").replace("\n", "\\n")
     if "\0" not in escaped:
         return f"E{escaped}"

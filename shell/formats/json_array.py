@@ -1,4 +1,4 @@
-"""One JSON array a result, with one object a row, each on a line of its own."""
+"""This format prints each result as a JSON array, with one object per row and line."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The array. It stays open if the rows end with an error, so that no parser takes it for the whole."""
+    """Yield the array. An error leaves it unclosed, so that no parser mistakes it for the complete result."""
     opening = "[\n"
     for lines in json_lines.render(columns, batches, style):
         yield opening + lines[:-1].replace("\n", ",\n")

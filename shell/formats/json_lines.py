@@ -1,4 +1,4 @@
-"""JSON Lines: one object a line, one line a row."""
+"""This format prints JSON Lines, with one object per row and line."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from .format import Format, Style
 from .value_types import parse_type
 
 _RAW = re.compile("[\x7f-\x9f\u061c\u200e\u200f\u2028-\u202e\u2066-\u2069]")
-"""Characters that end lines or steer terminals, and that JSON leaves. They can only stand inside of strings."""
+"""JSON leaves these line-break and terminal control characters unescaped. They can only occur inside strings."""
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:  # noqa: ARG001
-    """The objects, a line each."""
+    """Yield one line with a JSON object for each row."""
     names = [_escaped(quote_json(name)) for name in distinct_names([column.name for column in columns])]
     between = [f"{{{names[0]}: ", *(f", {name}: " for name in names[1:]), "}\n"]
     is_plain = [parse_type(column.type).is_number for column in columns]
@@ -34,7 +34,7 @@ def _escaped(text: str) -> str:
 
 
 def distinct_names(names: Sequence[str]) -> list[str]:
-    """`names` with a number added to those that came before: an object cannot have one name twice."""
+    """Return `names` with numeric suffixes on duplicates, since an object's keys must be unique."""
     taken: set[str] = set(names)
     seen: set[str] = set()
     result: list[str] = []

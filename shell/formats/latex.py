@@ -1,4 +1,4 @@
-"""A table in LaTeX: a `tabular`, which needs no package."""
+"""This format prints a LaTeX `tabular`, which needs no package."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ _ESCAPES = {
 }
 _MEANT = re.compile("[\\\\~^<>|&%$#_{}]")
 _JOINED = re.compile("-(?=-)|'(?=')|[`?!](?=`)|,(?=,)")
-"""What makes one sign with the next."""
+"""This matches a character that would form a ligature with the next."""
 _OPTION = re.compile(r"^(\s*)([\[*])")
-"""What belongs to the end of the line before."""
+"""This matches a leading `[` or `*`, which LaTeX would read as an option of the preceding line break."""
 _SPECIAL = re.compile(f"{CONTROLS.pattern}|{_MEANT.pattern}|--|''|``|,,|[?!]`|^ *[\\[*]")
 
 
@@ -35,7 +35,7 @@ def _cell(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The table with lines above, under the header, and below."""
+    """Yield the table, with rules at the top, under the header and at the bottom."""
     null = _cell(style.null_or("NULL"))
     between = every(" & ", len(columns), "", " \\\\\n")
     places = "".join("r" if parse_type(column.type).is_number else "l" for column in columns)

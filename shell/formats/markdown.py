@@ -1,7 +1,4 @@
-"""A table in GitHub's Markdown, with numbers at the right.
-
-Promises: a value shows as the text that it is, whatever markup is in it.
-"""
+"""This format prints a GitHub Markdown table with right-aligned numbers. Markup in values is escaped."""
 
 from __future__ import annotations
 
@@ -17,10 +14,10 @@ from .value_types import parse_type
 
 _SPECIAL = re.compile(f"{CONTROLS.pattern}|[\\\\|`*_~$\\]<&]")
 _MARKUP = re.compile(r"[\\|`*~$\]]|(?<![^\W_])_|_(?![^\W_])")
-"""A `_` inside of a word is none, nor is a `[` that no `]` follows."""
+"""A `_` inside a word is not markup, nor is a `[` without a following `]`."""
 _BEGINS_ENTITY = re.compile(r"&(?=#?\w+;)")
 _BEGINS_LINK = re.compile(r":(?=//)|www(?=\.)")
-"""Escapes would become a part of the link that a bare address is."""
+"""This finds bare URLs, whose automatic links must be disabled because they would include the escapes."""
 
 
 def _cell(text: str) -> str:
@@ -31,7 +28,7 @@ def _cell(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The table. Without a header it is the rows alone, which can be put under another table."""
+    """Yield the table. Without a header it has only rows, which can be appended to another table."""
     null = _cell(style.null_or("NULL"))
     between = every(" | ", len(columns), "| ", " |\n")
     if style.header:

@@ -1,4 +1,4 @@
-"""Parquet files, written by DuckDB."""
+"""This module writes Parquet files through DuckDB."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 
 def write(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str) -> None:
-    """Write the file."""
+    """Write the batches to `path` as a Parquet file."""
     from duckraft.engine.storage.local_files import write_file
 
     write_file(schema, batches, path, "(FORMAT parquet)")

@@ -1,9 +1,9 @@
-"""The rows of a result as batches for the formats, by the way that is exact, and the faster one of several.
+"""This module fetches a result as batches for the formats, by the fastest path that is exact.
 
-Python has not all values of DuckDB: an INTERVAL has no months there, a TIMESTAMP no nanoseconds and no infinity. Arrow
-has them, but it takes a while to load. So rows with such values come as Arrow, others if many are to be expected, or if
-Arrow is there already. First values, and the rest as Arrow, is no way: DuckDB's client then keeps the whole result in
-memory.
+Python cannot represent all DuckDB values: it lacks an INTERVAL's months, and a TIMESTAMP's nanoseconds and infinity.
+Arrow has them but is slow to import. So Arrow is used for such types, for results expected to be large, and whenever it
+is already imported. Switching to Arrow after the first rows is not an option, because DuckDB's client then holds the
+whole result in memory.
 """
 
 from __future__ import annotations
@@ -28,15 +28,16 @@ VALUE_ROWS = 2048
 
 _NOT_IN_PYTHON = re.compile(r"\b(?:INTERVAL|DATE|TIME|VARIANT|GEOMETRY)")
 _NOT_IN_ARROW = regex(r"\b(?:U?HUGEINT|BIGNUM|BIT|TIME WITH TIME ZONE|TUPLE|UNION|VARIANT|GEOMETRY)\b")
-"""They come as texts, but for a plain HUGEINT, the type of every sum of integers, which `arrow_batch.py` knows."""
+"""These types are fetched as text, except a plain HUGEINT (any sum of integers), which `arrow_batch.py` handles."""
 _OWN_JSON = regex(r"^(?:STRUCT|MAP|TUPLE|UNION|VARIANT|GEOMETRY)\b|\]$")
-"""Types of which only `values.py` makes JSON."""
+"""Only `values.py` can convert these types to JSON."""
 
 
 def wants_arrow(expects_many: bool, takes_json: bool) -> WantsArrow:
-    """Whether the rows of a query shall come as Arrow, to be asked by a session that runs it.
+    """Return the callback that tells a session whether to fetch a query's rows as Arrow.
 
-    expects_many: rows, so that it is worth while to load Arrow. takes_json: as a format says it.
+    `expects_many` means that the result is probably large enough to justify importing Arrow. `takes_json` is the
+    format's flag of that name.
     """
     is_worth_it = expects_many or "pyarrow" in sys.modules
 
@@ -53,7 +54,7 @@ def _takes_arrow(columns: Sequence[Column], takes_json: bool) -> bool:
 
 
 def _types_in_arrow(columns: Sequence[Column]) -> Sequence[str]:
-    """As which types they come: as texts where Arrow would change them."""
+    """Return each column's export type: VARCHAR where Arrow would alter the values, and otherwise ""."""
     return [
         "VARCHAR" if column.type != "HUGEINT" and _NOT_IN_ARROW.search(column.type) else ""
         for column in columns
@@ -65,9 +66,9 @@ def _needs_arrow(columns: Sequence[Column]) -> bool:
 
 
 def batches(result: Result, takes_json: bool = False) -> Iterator[Batch]:
-    """The rows that are left of a result. Raises errors.Error."""
+    """Yield the remaining rows of a result as batches. Raises errors.Error."""
     columns = result.columns
-    # A query for one row is not asked what it wants: it is cheap to run again.
+    # A point query does not consult `wants_arrow`, but it is cheap to run again.
     is_asked = result.again is not None and _needs_arrow(columns) and _takes_arrow(columns, takes_json)
     if result.comes_as_arrow or is_asked:
         from .arrow_batch import ArrowBatch, printer
@@ -82,6 +83,6 @@ def batches(result: Result, takes_json: bool = False) -> Iterator[Batch]:
 
 
 def batch_of_values(columns: Sequence[Column], rows: Sequence[Row], takes_json: bool = False) -> Batch:
-    """Rows that are Python values, at least one."""
+    """Wrap one or more rows of Python values as a batch."""
     encoder = json_encoder if takes_json else text_encoder
     return ValueBatch(rows, [encoder(column.type) for column in columns])

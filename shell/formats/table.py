@@ -1,4 +1,4 @@
-"""The format for people: a table that fits the terminal, or all rows in plain columns where there is none."""
+"""This is the default format: a table that fits the terminal or, without one, all rows in plain columns."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The result as a table."""
+    """Render the result as a fitted, vertical or plain table, depending on the screen."""
     if style.screen is None or style.is_live:
         from . import aligned
 

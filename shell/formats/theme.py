@@ -1,4 +1,4 @@
-"""Colours of what the shell prints, as escape codes."""
+"""This module defines the shell's color themes as escape codes."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ _RESET = "\x1b[0m"
 
 @dataclass(frozen=True, slots=True)
 class Theme:
-    """The codes that begin each kind of text; empty for a text as all others."""
+    """A `Theme` holds the escape code that starts each kind of text. An empty code means no styling."""
 
     header: str = ""
     quiet: str = ""
-    """Borders, types, counts."""
+    """This code styles borders, types and counts."""
     null: str = ""
     error: str = ""
 
     def paint(self, code: str, text: str) -> str:
-        """`text` in a colour of this theme."""
+        """Return `text` styled with `code`, one of this theme's codes."""
         return f"{code}{text}{_RESET}" if code else text
 
 
@@ -28,4 +28,4 @@ THEMES = {
     "light": Theme(header="\x1b[1m", quiet="\x1b[38;5;244m", null="\x1b[34m", error="\x1b[1;31m"),
     "mono": MONO,
 }
-"""By name: for a dark and a light background, and without colour."""
+"""There are themes for dark and light backgrounds, and one without color."""

@@ -1,6 +1,6 @@
-"""Tab-separated values with PostgreSQL's escapes, as its COPY writes and reads them.
+r"""This format prints tab-separated values with the escapes of PostgreSQL's COPY.
 
-Promises: a row is one line; tab, line break and backslash in a value are `\\t`, `\\n`, `\\r` and `\\\\`; NULL is `\\N`.
+Each row is one line. Tabs, line breaks and backslashes in a value become `\t`, `\n`, `\r` and `\\`, and NULL is `\N`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ def _field(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The header, then a line a row."""
+    """Yield the header and then one line per row."""
     null = style.null_or("\\N")
     between = every("\t", len(columns))
     if style.header:

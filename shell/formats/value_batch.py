@@ -1,4 +1,4 @@
-"""Rows that are Python values, as columns of texts. Nothing heavy is imported for it."""
+"""This module formats rows of Python values as columns of strings, without any slow imports."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from .cells import display_width, pad
 
 
 class ValueTexts(Texts):
-    """A column as a list."""
+    """`ValueTexts` is a column of strings in a Python list."""
 
     def __init__(self, texts: Sequence[str | None]) -> None:
         self._texts = texts
@@ -47,7 +47,7 @@ class ValueTexts(Texts):
 
 
 class ValueBatch(Batch):
-    """Rows as a cursor gives them. encoders: for each column, what makes a text of a value that is not NULL."""
+    """A `ValueBatch` wraps rows from a cursor. `encoders` format each column's non-NULL values."""
 
     def __init__(self, rows: Sequence[Row], encoders: Sequence[Callable[[Any], str]]) -> None:
         self._rows = rows

@@ -1,4 +1,4 @@
-"""DuckDB's type names taken apart, as far as printing needs it: lists, structs, maps and what they hold."""
+"""This module parses DuckDB type names as far as printing needs: lists, structs, maps and their elements."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ NUMERIC_TYPES = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class ValueType:
-    """A type: its bare name (`DECIMAL` for DECIMAL(9,2)), and the types inside it.
+    """A `ValueType` is a type's bare name (`DECIMAL` for DECIMAL(9,2)) with its child types.
 
-    LIST has one child, MAP two (key, value), STRUCT one for each of `fields`, TUPLE one a place; others none.
+    LIST has one child, MAP two (key and value), STRUCT one per entry of `fields`, and TUPLE one per position.
     """
 
     name: str
@@ -29,13 +29,13 @@ class ValueType:
 
     @property
     def is_number(self) -> bool:
-        """Whether values are numbers, which line up at their right ends."""
+        """Return whether the values are numbers, which are right-aligned."""
         return self.name in NUMERIC_TYPES
 
 
 @lru_cache(maxsize=512)
 def parse_type(text: str) -> ValueType:
-    """The type that DuckDB prints as `text`. A name it does not know gives a ValueType without children."""
+    """Parse a DuckDB type name. A name that cannot be parsed gives a `ValueType` without children."""
     try:
         return _for_printing(type_names.parse_type(text))
     except ProgrammingError:
@@ -43,7 +43,7 @@ def parse_type(text: str) -> ValueType:
 
 
 def _for_printing(kind: type_names.Type) -> ValueType:
-    if kind.name == "UNION":  # Its value does not say which member it is.
+    if kind.name == "UNION":  # A UNION's Python value does not identify its member.
         return ValueType(kind.name)
     return ValueType(
         "LIST" if kind.name == "ARRAY" else kind.name, tuple(map(_for_printing, kind.parts)), kind.names

@@ -1,9 +1,10 @@
-"""One value as text, the way DuckDB prints it, and as JSON.
+r"""This module formats single values as DuckDB's text and as JSON.
 
-Promises: `text_encoder` and `json_encoder` give, for a column's type, a function over its values other than NULL; both
-are exact: integers and decimals keep all their digits, a FLOAT the fewest digits that give it back.
-In JSON: dates and times are ISO 8601 strings; NaN and infinities are the strings "NaN", "Infinity" and "-Infinity";
-BLOBs are the string that DuckDB prints (`\\xAB` for a byte that is not printable ASCII); a MAP is an object.
+`text_encoder` and `json_encoder` return a function for the non-NULL values of a type. Both are exact: integers and
+decimals keep all their digits, and a FLOAT gets the fewest digits that round-trip.
+
+In JSON, dates and times are ISO 8601 strings, and NaN and infinities are the strings "NaN", "Infinity" and "-Infinity".
+A BLOB is DuckDB's text (`\xAB` for a byte that is not printable ASCII), and a MAP is an object.
 """
 
 from __future__ import annotations
@@ -27,12 +28,12 @@ _NEEDS_QUOTES_IN_LIST = re.compile(r"""^$|^\s|\s$|[,'"\\\[\]{}()=:\n]|^null$""",
 
 
 def text_encoder(type_name: str) -> Encoder:
-    """The function that prints values of this type (given as DuckDB names it) other than NULL."""
+    """Return the function that formats non-NULL values of this DuckDB type as text."""
     return _text(parse_type(type_name))
 
 
 def json_encoder(type_name: str) -> Encoder:
-    """The function that gives values of this type (given as DuckDB names it) other than NULL as JSON text."""
+    """Return the function that formats non-NULL values of this DuckDB type as JSON."""
     return _json(parse_type(type_name))
 
 
@@ -57,7 +58,7 @@ def _json(value_type: ValueType) -> Encoder:
         case "VARCHAR" | "UUID" | "BIT" | "ENUM":
             return lambda value: quote_json(str(value))
         case "JSON":
-            # It is JSON already; a line break can only stand between its tokens, where a blank does as well.
+            # The value is JSON already. A line break can only occur between tokens, where a space is equivalent.
             return lambda value: str(value).replace("\n", " ").replace("\r", " ")
         case "BOOLEAN":
             return _boolean
@@ -74,22 +75,22 @@ def _boolean(value: Any) -> str:
 
 
 def _float32(value: Any) -> str:
-    """The shortest decimal number that is this FLOAT again."""
+    """Return the shortest decimal text that round-trips to this FLOAT."""
     if not isinstance(value, float) or not math.isfinite(value):
         return str(value)
-    # Six digits always survive a FLOAT, but the smallest ones have fewer.
+    # A FLOAT always has six significant digits, except for subnormal values.
     for digits in range(6 if abs(value) > _SMALLEST_NORMAL_FLOAT else 1, 9):
         shorter = float(f"{value:.{digits}g}")
         try:
             if struct.unpack("f", struct.pack("f", shorter)) == (value,):
                 return repr(shorter)
-        except OverflowError:  # rounded up beyond the largest FLOAT
+        except OverflowError:  # Rounding went beyond the largest FLOAT.
             continue
     return repr(float(f"{value:.9g}"))
 
 
 def _any_text(value: Any) -> str:
-    """A value by what Python made of it."""
+    """Format a value according to its Python type."""
     match value:
         case bool():
             return _boolean(value)
@@ -140,12 +141,12 @@ _WHOLE_HOURS_OF_ZONE = re.compile(r"([+-]\d\d):00$")
 
 
 def _clock(text: str) -> str:
-    """An ISO time without zeros at the end of its fraction."""
+    """Strip trailing zeros from the fractional seconds of an ISO time."""
     return _ZEROS_OF_FRACTION.sub(r"\1", text) if "." in text else text
 
 
 def _interval(value: datetime.timedelta) -> str:
-    """An interval as DuckDB prints it: `2 days 01:00:00.5`."""
+    """Format an interval as DuckDB does, such as `2 days 01:00:00.5`."""
     micros = (value.seconds * 1_000_000) + value.microseconds
     days = value.days
     if days < 0 and micros:
@@ -172,7 +173,7 @@ def _child(value_type: ValueType, index: int) -> ValueType:
 
 
 def _map_items(value: Any, value_type: ValueType) -> list[tuple[Any, Any]] | None:
-    """The entries of a MAP; DuckDB gives those whose keys Python cannot hash as two lists. None if it is no MAP."""
+    """Return a MAP's entries, or None for other types. DuckDB returns unhashable keys and values as two lists."""
     if value_type.name != "MAP":
         return None
     if isinstance(value, dict):

@@ -1,4 +1,4 @@
-"""One `name = value` a line, with an empty line between rows: for rows with many or long values."""
+"""This format prints one `name = value` per line, with a blank line between rows. It suits wide rows."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """The rows one under the other. A value of several lines is continued under its first."""
+    """Yield the rows vertically, aligning the lines of a multi-line value with its first."""
     theme = style.theme
     names = [show_controls(column.name) for column in columns] if style.header else [""] * len(columns)
     width = max(map(display_width, names))

@@ -1,1 +1,1 @@
-"""The interactive prompt, with completion, syntax highlighting and history, on top of the interpreter."""
+"""This package is the interactive prompt over the interpreter, with completion, syntax highlighting and history."""

@@ -1,7 +1,7 @@
-"""Reads the names of a database in a thread of its own, so that no key ever waits for them.
+"""This module reads the names for completion in a background thread, so that no keystroke waits for them.
 
-Promises: `names` is there at once, as of the last time they were read; they are read anew only when the version of the
-catalog has changed. A database that cannot answer, or that must not be asked, leaves them as they are.
+`names` returns the last known names immediately. They are read again only when the catalog version has changed, and
+stay as they are if the database is unavailable or denies access.
 """
 
 from __future__ import annotations
@@ -33,14 +33,14 @@ if TYPE_CHECKING:
     from duckraft.proxy.client import RemoteDatabase, RemoteSession
 
 _BATCH_ROWS = 200
-"""Rows are made into objects while keys wait; so many take about a millisecond."""
+"""Converting rows to Python objects delays keystrokes. This many take about a millisecond."""
 _CANCEL_AGAIN_S = 0.05
 _LONGEST_WAIT_S = 2.0
-"""For the thread at the end. It may be waiting for a server that does not answer."""
+"""`close` waits at most this long for the thread, which may be blocked on an unresponsive server."""
 
 
 class CatalogReader:
-    """The names of the database that `database` gives, which may be another one after `start_over`."""
+    """A `CatalogReader` caches the names in `database()`, which may be a different database after `start_over`."""
 
     def __init__(self, database: Callable[[], Database | RemoteDatabase]) -> None:
         self._database = database
@@ -50,41 +50,41 @@ class CatalogReader:
         self._wanted = threading.Event()
         self._done = threading.Event()
         self._is_stale = False
-        """Whether the thread's session is of a database that the user has left."""
+        """This is True if the thread's session belongs to a database that the user has left."""
         self._closed = False
         self._thread: threading.Thread | None = None
 
     @property
     def names(self) -> Names:
-        """The names as they were read last."""
+        """Return the most recently read names."""
         return self._names
 
     def set_temporary(self, relations: tuple[Relation, ...]) -> None:
-        """Take over the temporary tables of the user's session, which no other session sees."""
+        """Set the temporary tables of the user's session, which the reader's own session cannot see."""
         self._change(temporary=relations)
 
     def look(self) -> None:
-        """Have the thread find out whether there is anything new. Returns at once."""
+        """Ask the thread to check for catalog changes. This does not block."""
         if self._thread is None:
             try:
                 self._thread = start_thread(self._run, name="duckraft-names", daemon=True)
-            except Error:  # The next look tries again.
+            except Error:  # The next call tries again.
                 return
         self._done.clear()
         self._wanted.set()
 
     def start_over(self) -> None:
-        """Forget the tables, since the database may be another one."""
+        """Forget the tables, because the shell may have connected to another database."""
         with self._lock:
             self._names = replace(self._names, version=0, relations=(), temporary=())
             self._is_stale = True
 
     def wait(self, timeout_s: float) -> bool:
-        """Wait until the thread has done what `look` has asked for. Returns whether it has."""
+        """Wait for the refresh that `look` requested, and return whether it finished in time."""
         return self._done.wait(timeout_s)
 
     def close(self) -> None:
-        """Stop reading, and end the session that it took."""
+        """Stop the thread and close its session."""
         self._closed = True
         self._wanted.set()
         waited_s = 0.0
@@ -105,7 +105,7 @@ class CatalogReader:
             try:
                 self._read()
             except Error:
-                # Names are a help; the statement that the user types will tell what is wrong.
+                # Completion is optional, and the user's next statement will report the problem.
                 self._leave()
             if not self._wanted.is_set():
                 self._done.set()
@@ -120,7 +120,7 @@ class CatalogReader:
         database = self._database()
         if self._session is None:
             self._session = database.session()
-            # Names need not be the very latest, and a cluster without a primary has them too.
+            # Slightly stale names are fine, and weak reads also work without a primary.
             self._session.execute("SET consistency = 'weak'").close()
         catalog = database.catalog if isinstance(database, Database) else None
         version = read_version(self._rows) if catalog is None else catalog.version

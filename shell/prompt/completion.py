@@ -1,8 +1,7 @@
-"""What Tab, and the menu while you type, offer: what can stand at the cursor in this statement.
+"""This module computes the completions at the cursor, for Tab and for the automatic menu.
 
-Promises: it asks nothing of the database and waits for nothing, so it is as quick with 10,000 tables as with ten.
-Leaves to others: the names (`catalog_reader.py`), the place (`cursor.py`), the tables in scope (`scope.py`), which
-offers fit best (`matching.py`).
+It never queries the database or blocks, so it is as fast with 10,000 tables as with ten. `catalog_reader.py` supplies
+the names, `cursor.py` the syntactic context, `scope.py` the tables in scope, and `matching.py` the ranking.
 """
 
 from __future__ import annotations
@@ -29,20 +28,20 @@ if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 LONGEST_TEXT = 20_000
-"""Of longer ones, which are pasted, nobody wants to know more, and looking at them would take too long."""
+"""Longer input gets no completions: it was pasted, and would take too long to analyze."""
 
 _COMMAND = re.compile(r"\s*(?:\\|\.(?=[a-z]))[^\n]*\Z")
 
 
 class ShellCompleter(Completer):
-    """Completion for one interpreter, with the names that `reader` has."""
+    """A `ShellCompleter` completes one interpreter's input from the names in `reader`."""
 
     def __init__(self, shell: Interpreter, reader: CatalogReader) -> None:
         self._shell = shell
         self._reader = reader
 
     def get_completions(self, document: Document, complete_event: CompleteEvent) -> Iterator[Completion]:
-        """What could stand at the cursor, the likeliest first."""
+        """Yield the completions at the cursor, the most likely first."""
         if len(document.text) > LONGEST_TEXT:
             return
         before = document.text_before_cursor
@@ -62,13 +61,13 @@ class ShellCompleter(Completer):
             yield Completion(offer.text, -length, display_meta=offer.meaning)
 
     def _is_of_use(self, cursor: Cursor) -> bool:
-        """Whether the menu opens by itself: a word is begun, and is not one that the user may have meant as it is."""
+        """Return whether the menu opens automatically: after a dot, in a file name, or in a word that is no keyword."""
         if cursor.place in (Place.MEMBER, Place.FILE):
             return True
         return bool(cursor.typed) and cursor.typed.upper() not in COLOURED
 
     def _command_words(self, line: str) -> tuple[str, Iterable[Offer]]:
-        """The word at the end of a command line, and what could stand there."""
+        """Return the partial word at the end of a command line, and its candidates."""
         word = line.rpartition(" ")[2]
         offered = completions(self._shell, line)
         if offered is Names.FILES:
@@ -79,7 +78,7 @@ class ShellCompleter(Completer):
         return word, self._named(offered)
 
     def _named(self, kind: Names) -> Iterator[Offer]:
-        """All names of a kind that a command takes."""
+        """Yield all names of one kind as candidates for a command's argument."""
         names = self._reader.names
         match kind:
             case Names.TABLES:
@@ -94,13 +93,13 @@ class ShellCompleter(Completer):
                 yield from (Offer(name, one.help) for name, one in statements().items())
 
     def _offers(self, cursor: Cursor) -> Iterator[Offer]:
-        """What could stand at a place in a statement, fitting or not."""
+        """Yield all candidates for a position in a statement, without filtering by the typed prefix."""
         names = self._reader.names
         match cursor.place:
             case Place.NOTHING:
                 return
             case Place.FILE:
-                if not isinstance(self._shell.place, str):  # Those of a server are not here.
+                if not isinstance(self._shell.place, str):  # A server's files cannot be listed locally.
                     yield from _files(cursor.typed)
             case Place.TYPE:
                 yield from (Offer(name, "type", weight=name not in USUAL_TYPES) for name in names.types)
@@ -128,7 +127,7 @@ class ShellCompleter(Completer):
                 yield from self._expression(cursor)
 
     def _members(self, cursor: Cursor) -> Iterator[Offer]:
-        """Columns of the table, or tables of the schema, that stands before the dot."""
+        """Yield the columns of the table, or the tables of the schema, named before the dot."""
         names, qualifier = self._reader.names, [part.lower() for part in cursor.qualifier]
         if not qualifier:
             return
@@ -157,8 +156,8 @@ class ShellCompleter(Completer):
 
 
 def _admin_words(cursor: Cursor) -> Iterator[Offer]:
-    """The words with which an admin command may go on, each with what the command does if it is all there."""
-    from duckraft.engine.admin import registry  # Late: it is needed when something is offered first.
+    """Yield the words that can continue an admin command, with its help if a word completes it."""
+    from duckraft.engine.admin import registry  # Imported lazily: only completion needs it.
 
     said = [lexeme.upper for lexeme in cursor.before]
     for word in registry.continuations(cursor.before):
@@ -171,13 +170,13 @@ def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Offer]:
 
 
 def _in_case(word: str, cursor: Cursor) -> str:
-    """A keyword in the case in which the user writes: this word, or the first one of the statement."""
+    """Return a keyword in the user's case, judged by the current word or else the statement's first."""
     example = cursor.typed or (cursor.before[0].text if cursor.before else "")
     return word.lower() if example.islower() else word
 
 
 def _conditions(sources: Sequence[Source]) -> Iterator[str]:
-    """`a.x = b.x` for the columns that the table joined last has in common with those before it."""
+    """Yield `a.x = b.x` for each column that the last joined table shares with an earlier one."""
     if len(sources) < 2:
         return
     *earlier, last = sources
@@ -192,7 +191,7 @@ def _schemas(relations: Iterable[Relation]) -> list[str]:
 
 
 def _files(typed: str) -> Iterator[Offer]:
-    """The files beside the one whose path is begun; hidden ones only if they are asked for."""
+    """Yield the entries in the directory of a partial path. Hidden ones require a typed leading dot."""
     folder, _, name = typed.rpartition("/")
     place = Path(f"{folder}/" if "/" in typed else ".").expanduser()
     try:

@@ -1,6 +1,6 @@
-"""Where the cursor is in a text of SQL: in which statement, behind which words, within which word.
+"""This module finds the syntactic context of the cursor: its statement, the preceding words and the current word.
 
-Promises: any text will do. Leaves to others: what the names mean (`scope.py`), what is offered (`completion.py`).
+It accepts any text, valid or not. `scope.py` resolves names, and `completion.py` produces the candidates.
 """
 
 from __future__ import annotations
@@ -13,28 +13,28 @@ from duckraft.engine.parser.lexer import Kind, Lexeme, scan
 
 
 class Place(Enum):
-    """What may stand at the cursor."""
+    """A `Place` is the kind of token that is expected at the cursor."""
 
     START = auto()
-    """The first word of a statement."""
+    """The cursor is at the first word of a statement."""
     RELATION = auto()
     MEMBER = auto()
-    """What belongs to the name before the dot."""
+    """The cursor follows a name and a dot."""
     TYPE = auto()
     SETTING = auto()
     FILE = auto()
     EXPRESSION = auto()
-    """Anything else: columns, functions, keywords."""
+    """Columns, functions and keywords are possible. This is the default."""
     NOTHING = auto()
-    """A number, a comment, a text, a name that is new."""
+    """Nothing can be completed in a number, comment, string or new name."""
 
 
 @dataclass(frozen=True, slots=True)
 class Cursor:
-    """A place in a statement.
+    """A `Cursor` is a position in a statement.
 
-    statement: the lexemes of the whole statement, without comments. before: those in front of the word that is typed.
-    typed: as much of that word as stands before the cursor, without its quote. length: how much of the text it takes.
+    `statement` holds all its lexemes except comments, and `before` those that precede the current word. `typed` is that
+    word up to the cursor, without its quote, and `length` is the number of characters that a completion replaces.
     """
 
     place: Place
@@ -45,12 +45,12 @@ class Cursor:
     offset: int
 
     def word(self, back: int) -> str:
-        """The bare word so many lexemes before the one that is typed, in capitals; an empty string for others."""
+        """Return the bare word `back` lexemes before the current word, in upper case, or "" if it is no word."""
         return self.before[-back].upper if len(self.before) >= back else ""
 
     @property
     def qualifier(self) -> tuple[str, ...]:
-        """The names that stand with dots before the word that is typed."""
+        """Return the dotted names that qualify the current word."""
         parts: list[str] = []
         index = len(self.before) - 1
         while index > 0 and self.before[index].text == "." and _is_name(self.before[index - 1]):
@@ -71,7 +71,7 @@ _READS_FILES = ("READ_", "PARQUET_", "SNIFF_", "GLOB")
 
 
 def cursor_in(text: str, offset: int) -> Cursor:
-    """Where `offset` is in `text`."""
+    """Analyze the cursor position `offset` in `text`."""
     lexemes: list[Lexeme] = []
     for lexeme in scan(text):
         if lexeme.text == ";":
@@ -98,7 +98,7 @@ def cursor_in(text: str, offset: int) -> Cursor:
 
 
 def _place(before: Sequence[Lexeme]) -> Place:
-    """What may stand behind these lexemes."""
+    """Return the kind of token that is expected after these lexemes."""
     if not before:
         return Place.START
     first, last = before[0].upper, before[-1]
@@ -123,13 +123,13 @@ def _place(before: Sequence[Lexeme]) -> Place:
 
 
 def _calls(before: Sequence[Lexeme]) -> str:
-    """The function whose arguments are open at the end, in capitals; an empty string if none are."""
+    """Return the upper-case name of the function whose argument list is still open, or ""."""
     opening = _opening(before)
     return before[opening - 1].upper if opening > 0 else ""
 
 
 def _opening(before: Sequence[Lexeme]) -> int:
-    """The index of the innermost parenthesis that is open at the end; -1 if none is."""
+    """Return the index of the innermost unclosed parenthesis, or -1."""
     depth = 0
     for index in range(len(before) - 1, -1, -1):
         symbol = before[index].text if before[index].kind is Kind.SYMBOL else ""
@@ -143,7 +143,7 @@ def _opening(before: Sequence[Lexeme]) -> int:
 
 
 def _is_among_tables(before: Sequence[Lexeme]) -> bool:
-    """Whether a comma at the end parts tables: no other clause has begun since FROM."""
+    """Return whether a trailing comma separates tables, because no other clause has begun since FROM."""
     depth = 0
     for lexeme in reversed(before):
         symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else ""
@@ -156,7 +156,7 @@ def _is_among_tables(before: Sequence[Lexeme]) -> bool:
 
 
 def _takes_a_file(before: Sequence[Lexeme]) -> bool:
-    """Whether a text behind these lexemes is the name of a file."""
+    """Return whether a string after these lexemes is a file name."""
     if before and before[-1].upper in _FILES_FOLLOW:
         return True
     return _calls(before).startswith(_READS_FILES)

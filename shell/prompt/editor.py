@@ -1,7 +1,7 @@
-"""The line editor: prompt-toolkit, with what SQL needs.
+"""This module is the line editor, which adapts prompt-toolkit to SQL.
 
-Promises: Enter runs what is finished and begins a new line otherwise; a pasted text arrives as it is, in one piece. No
-key waits for the database.
+Enter runs complete input, and otherwise starts a new line. Pasted text arrives unchanged, in one piece. No keystroke
+waits for the database.
 """
 
 from __future__ import annotations
@@ -37,14 +37,14 @@ from .prompt_text import continuation_text
 _MENU_LINES = 8
 _LONGEST_SUGGESTION = 200
 _ROOM_COLUMNS = 20
-"""So much of a line is left for a statement."""
+"""The prompt leaves at least this many columns for input."""
 
 
 class Editor:
-    """Reads statements. is_word: tells the words that run without a semicolon."""
+    """An `Editor` reads statements from the terminal. `is_word` recognizes words that run without a semicolon."""
 
     def __init__(self, shell: Interpreter, reader: CatalogReader, is_word: Callable[[str], bool]) -> None:
-        # The terminal is not asked where its cursor is: some never answer, and an answer can arrive as typed text.
+        # Disable cursor position requests: some terminals never answer, and an answer can arrive as typed text.
         os.environ.setdefault("PROMPT_TOOLKIT_NO_CPR", "1")
         fancy = wants_colour(sys.stderr if not sys.stdout.isatty() else sys.stdout)
         self._settings = shell.settings
@@ -65,20 +65,20 @@ class Editor:
             output=create_output(always_prefer_tty=True),
             cursor=ModalCursorShapeConfig() if fancy else None,
         )
-        # Up finds what begins like this line. As an option of the session it would turn the menu off.
+        # Up searches the history by prefix. Setting this as a session option would disable the menu.
         buffer = self._session.default_buffer
         buffer.enable_history_search = to_filter(True)
         buffer.on_text_changed += self._make_room
         buffer.on_completions_changed += self._make_room
 
     def read(self, prompt: str, text: str, is_shown: Callable[[], None]) -> str:
-        """What the user types. text: what stands there at first. is_shown: called once the prompt is on the screen.
+        """Read input, prefilled with `text`. `is_shown` is called once the prompt is on screen.
 
-        Raises EOFError for Ctrl-D, KeyboardInterrupt for Ctrl-C.
+        Raises EOFError for Ctrl-D, and KeyboardInterrupt for Ctrl-C.
         """
         if isinstance(self._history, SharedHistory):
             self._history.catch_up()
-        # An empty prompt takes no room from the result above it.
+        # An empty prompt reserves no menu space, which would scroll away the result above it.
         self._session.reserve_space_for_menu = _MENU_LINES if text else 0
         is_vi = self._readline_has_vi if self._settings.vi is None else self._settings.vi
         self._session.style = Style.from_dict(STYLES[self._settings.theme])
@@ -86,41 +86,41 @@ class Editor:
         return self._session.prompt(
             lambda: self._fitting(prompt),
             default=text,
-            handle_sigint=False,  # See `interrupts.py`: none gets lost.
+            handle_sigint=False,  # `interrupts.py` handles SIGINT, so that none is lost.
             pre_run=lambda: _soon(is_shown),
         )
 
     def _make_room(self, _: Buffer) -> None:
-        """Somebody types, so that the menu may open."""
+        """Reserve space for the completion menu once the user starts typing."""
         self._session.reserve_space_for_menu = _MENU_LINES
 
     def _fitting(self, prompt: str) -> str:
-        """The prompt, or less of it where a narrow window would have no room for what is typed."""
+        """Return the prompt, shortened if a narrow window would leave too little space for input."""
         columns = self._session.output.get_size().columns
         if len(prompt) + _ROOM_COLUMNS <= columns:
             return prompt
         return "> " if columns > _ROOM_COLUMNS else ""
 
     def _continuation(self, width: int, line: int, wrap_count: int) -> str:
-        """The prompt of a further line; blanks where the terminal goes on with a long one."""
+        """Return the prompt of a continuation line, or spaces for a wrapped line."""
         if wrap_count:
             return " " * width
         text = self._session.default_buffer.text
         lines = open_by_line(text) if len(text) <= LONGEST_TEXT else ()
-        # While the history is searched, another text is shown, which may have more lines.
+        # A history search shows other text, which may have more lines.
         return continuation_text(width, lines[line] if line < len(lines) else "")
 
 
 def _soon(work: Callable[[], None]) -> None:
-    """Do it when the running event loop has done what it is about to do."""
+    """Schedule `work` after the running event loop's pending callbacks."""
     asyncio.get_running_loop().call_soon(work)
 
 
 class FromHistory(AutoSuggest):
-    """Suggests how the latest text in the history goes on that begins with what is typed, up to the end of its line."""
+    """`FromHistory` suggests the rest of the line from the latest history entry that starts with the input."""
 
     def get_suggestion(self, buffer: Buffer, document: Document) -> Suggestion | None:
-        """The rest of the line, or None."""
+        """Return the suggested rest of the line, or None."""
         typed = document.text
         if not typed.strip() or len(typed) > LONGEST_TEXT:
             return None
@@ -132,7 +132,7 @@ class FromHistory(AutoSuggest):
 
 
 def _key_bindings(is_word: Callable[[str], bool]) -> KeyBindings:
-    """What keys do that prompt-toolkit has otherwise."""
+    """Return the key bindings that override prompt-toolkit's defaults."""
     bindings = KeyBindings()
     in_text = has_focus(DEFAULT_BUFFER)
 
@@ -145,24 +145,24 @@ def _key_bindings(is_word: Callable[[str], bool]) -> KeyBindings:
 
     @bindings.add("enter", filter=in_text)
     def _enter(event: KeyPressEvent) -> None:
-        """Take what is chosen in the menu; else run what is finished, or begin a new line."""
+        """Accept the selected completion, or else run complete input, or else start a new line."""
         buffer = event.current_buffer
         if buffer.complete_state is not None and buffer.complete_state.current_completion is not None:
             buffer.complete_state = None
         elif is_finished(buffer.text) or is_word(buffer.text):
             buffer.validate_and_handle()
         else:
-            # Keys that wait are those of a pasted text, which has its own indentation.
+            # Queued keys mean pasted text, which has its own indentation.
             buffer.newline(copy_margin=not event.app.key_processor.input_queue)
 
     @bindings.add("escape", "enter", filter=in_text)
     def _run(event: KeyPressEvent) -> None:
-        """Run it as it is."""
+        """Run the input even if it is incomplete."""
         event.current_buffer.validate_and_handle()
 
     @bindings.add("up", filter=in_text & has_completions & nothing_is_chosen)
     def _up(event: KeyPressEvent) -> None:
-        """The menu opens by itself, so it does not take this key away from the history."""
+        """Close a menu without a selection and move up, so that the automatic menu does not block the history."""
         event.current_buffer.cancel_completion()
         event.current_buffer.auto_up(count=event.arg)
 
@@ -170,7 +170,7 @@ def _key_bindings(is_word: Callable[[str], bool]) -> KeyBindings:
 
 
 def readline_has_vi() -> bool:
-    """Whether other programs edit lines with the keys of vi: readline's own file says so."""
+    """Return whether readline's configuration file selects vi editing mode."""
     path = Path(os.environ.get("INPUTRC") or "~/.inputrc").expanduser()
     try:
         text = path.read_text(errors="replace")
@@ -181,7 +181,7 @@ def readline_has_vi() -> bool:
 
 
 def _history(shell: Interpreter) -> History:
-    """The history on disk; in memory if it cannot be written."""
+    """Return the history on disk, or an in-memory history if the file cannot be written."""
     try:
         return SharedHistory(history_path())
     except OSError as error:

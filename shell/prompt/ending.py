@@ -1,6 +1,6 @@
-"""Whether what was typed is finished, and which bracket or quote is still open.
+"""This module decides whether typed input is complete, and which bracket or quote is still open.
 
-Promises: a semicolon in a quote, a comment or an open bracket ends nothing.
+A semicolon inside a quote, a comment or an open bracket does not complete the input.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _CLOSING = {")": "(", "]": "[", "}": "{"}
 
 @lru_cache(maxsize=4)
 def open_by_line(text: str) -> tuple[str, ...]:
-    """What is open where each line begins: a bracket, the mark of a quote or comment, or an empty string."""
+    """Return the delimiter that is open at the start of each line: a bracket, a quote or comment mark, or ""."""
     found = [""]
     brackets: list[str] = []
     line = text.find("\n") + 1
@@ -35,16 +35,16 @@ def open_by_line(text: str) -> tuple[str, ...]:
 
 
 def what_is_open(text: str) -> str:
-    """The same at the end of `text`."""
+    """Return the delimiter that is open at the end of `text`, or an empty string."""
     return open_by_line(f"{text}\n")[-1]
 
 
 def is_finished(text: str) -> bool:
-    """Whether Enter runs `text`: a command, nothing, or statements that all have their semicolons."""
+    """Return whether Enter runs `text`, because it is empty, a command, or fully terminated statements."""
     if text.lstrip().startswith(("\\", ".")):
         return is_complete(text)
     tail = text[text.rfind(";") + 1 :]
     if tail.strip() and not any(sign in text for sign in ("--", "/*")) and "\\" not in tail:
-        # Told without looking at all of it, which counts for each line of a text that is pasted.
+        # Decide without lexing the whole text, since this runs for every line of a paste.
         return False
     return is_complete(text) and not what_is_open(text)

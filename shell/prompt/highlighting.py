@@ -1,7 +1,7 @@
-"""Colours for what is typed: keywords, functions, texts, numbers, comments, quotes that are not closed.
+"""This module highlights keywords, functions, strings, numbers, comments and unclosed quotes in the input.
 
-Promises: it cuts the text as the engine does, so that a semicolon that looks like one is one.
-Leaves to others: which theme counts (`../formats/theme.py` has their names).
+It uses the engine's lexer, so the colors agree with how the text will be parsed. The theme names are those of
+`../formats/theme.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from .known_names import Names
 from .vocabulary import COLOURED
 
 LONGEST_TEXT = 50_000
-"""Longer ones, which are pasted, stay plain: all of a text is looked at with every key."""
+"""Longer input, which was pasted, is not highlighted, because every keystroke lexes the whole text."""
 
 _LIGHT = {
     "sql.keyword": "bold ansiblue",
@@ -34,7 +34,7 @@ STYLES: dict[str, dict[str, str]] = {
     "light": _LIGHT,
     "mono": {},
 }
-"""By the name of the shell's theme."""
+"""This maps each theme name to its prompt-toolkit styles."""
 
 _CLASSES = {
     Kind.STRING: "class:sql.string",
@@ -46,13 +46,13 @@ _CLASSES = {
 
 
 class SqlLexer(Lexer):
-    """Colours by the engine's lexemes. names: tells the functions that are known now."""
+    """An `SqlLexer` highlights the engine's lexemes. `names` supplies the currently known functions."""
 
     def __init__(self, names: Callable[[], Names]) -> None:
         self._names = names
 
     def lex_document(self, document: Document) -> Callable[[int], StyleAndTextTuples]:
-        """The pieces of a line, by its number."""
+        """Return a function that maps a line number to the line's styled fragments."""
         text = document.text
         if len(text) > LONGEST_TEXT:
             plain = document.lines
@@ -66,7 +66,7 @@ class SqlLexer(Lexer):
         return lambda number: lines[number] if number < len(lines) else []
 
     def _pieces(self, text: str) -> Iterator[tuple[str, str]]:
-        """All of the text, with the style of each piece."""
+        """Yield (style, text) fragments that cover all of `text`."""
         end = 0
         for lexeme in scan(text):
             yield "", text[end : lexeme.start]

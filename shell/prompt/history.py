@@ -1,8 +1,8 @@
-"""What was typed, kept in one file for all sessions of the shell.
+"""This module stores the input history in one file that all shell sessions share.
 
-Promises: an entry is in the file once it was typed, and other sessions have it with their next prompt. The file is
-readable by its owner alone, holds no passwords of SQL statements and addresses, and nothing that begins with a blank.
-It does not grow for ever.
+An entry is written as soon as it is entered, and other sessions see it at their next prompt. The file is readable only
+by its owner and is bounded in size. Passwords in SQL and URLs are masked, and input that begins with a space is not
+stored.
 """
 
 from __future__ import annotations
@@ -19,26 +19,26 @@ from prompt_toolkit.history import History
 from duckraft.engine.access.masking import masked
 
 READ_BYTES = 1_000_000
-"""So much of the end of the file is read: some ten thousand statements."""
+"""This much of the end of the file is read, which is some ten thousand statements."""
 _KEPT_BYTES = 4 * READ_BYTES
-"""A longer file is cut to what is read."""
+"""A file larger than this is truncated to `READ_BYTES`."""
 _PASSWORD_OF_ADDRESS = re.compile(r"(://[^\s/:@'\"]*:)[^\s/'\"]+(?=@)")
-"""As in `\\c duckraft://ada:secret@host`."""
+r"""This matches the password in a URL, as in `\c duckraft://ada:secret@host`."""
 _LONGEST_ENTRY = 20_000
-"""Longer texts were pasted, and are somewhere else already."""
+"""Longer input is not stored, since it was pasted from somewhere else."""
 
 
 def history_path() -> Path:
-    """Where what was typed is kept: `duckraft/history` in the XDG state directory."""
+    """Return the path of the history file: `duckraft/history` in the XDG state directory."""
     state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
     return Path(state) / "duckraft" / "history"
 
 
 class SharedHistory(History):
-    """The history in a file. Each entry is a line `# time`, and then its lines with `+` in front."""
+    """`SharedHistory` stores each entry as a `# time` line followed by its lines, each prefixed with `+`."""
 
     def __init__(self, path: Path) -> None:
-        """Make the file if it is not there. Raises OSError."""
+        """Create the file if it does not exist. Raises OSError."""
         super().__init__()
         self._path = path
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -48,18 +48,18 @@ class SharedHistory(History):
             self._cut()
 
     def load_history_strings(self) -> Iterable[str]:
-        """The entries, the latest first."""
+        """Return the entries, newest first."""
         self._read_to = 0
         return reversed(list(self._new_entries()))
 
     def catch_up(self) -> None:
-        """Take over what other sessions have added since."""
+        """Load the entries that other sessions have added since the last read."""
         if self._loaded:
             for entry in self._new_entries():
                 self._loaded_strings.insert(0, entry)
 
     def append_string(self, string: str) -> None:
-        """Keep what was typed, unless it begins with a blank, is very long, or was typed just before."""
+        """Add an entry, unless it begins with a space, is very long, or repeats the previous one."""
         self.catch_up()
         entry = _PASSWORD_OF_ADDRESS.sub(r"\1***", masked(string))
         is_kept = entry.strip() and not entry.startswith(" ") and len(entry) <= _LONGEST_ENTRY
@@ -67,7 +67,7 @@ class SharedHistory(History):
             super().append_string(entry)
 
     def store_string(self, string: str) -> None:
-        """Add an entry to the file; if that fails, it is kept for this session."""
+        """Append an entry to the file. If that fails, only this session remembers it."""
         stamp = time.strftime("%Y-%m-%d %H:%M:%S")
         lines = "".join(f"+{line}\n" for line in string.split("\n"))
         data = f"\n# {stamp}\n{lines}".encode("utf-8", "surrogateescape")
@@ -81,13 +81,13 @@ class SharedHistory(History):
             return
 
     def _new_entries(self) -> Iterator[str]:
-        """What was added to the file since it was read last, the latest last."""
+        """Yield the entries added to the file since the last read, oldest first."""
         try:
             with self._path.open("rb") as file:
                 fcntl.flock(file, fcntl.LOCK_SH)
                 size = file.seek(0, os.SEEK_END)
                 if size < self._read_to:
-                    self._read_to = size  # Another session has cut it; we have all that was in it.
+                    self._read_to = size  # Another session has dropped entries that were already read.
                 file.seek(max(self._read_to, size - READ_BYTES))
                 text = file.read().decode("utf-8", "surrogateescape")
                 self._read_to = file.tell()
@@ -102,7 +102,7 @@ class SharedHistory(History):
                 lines = []
 
     def _cut(self) -> None:
-        """Leave out the oldest entries."""
+        """Drop the oldest entries from the file."""
         with self._path.open("r+b") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             file.seek(-READ_BYTES, os.SEEK_END)

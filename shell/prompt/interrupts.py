@@ -1,7 +1,7 @@
-"""Ctrl-C in the interactive shell: it stops what runs, and never the shell itself.
+"""This module makes Ctrl-C in the interactive shell stop the running work, but never the shell itself.
 
-Promises: the signal raises KeyboardInterrupt inside of `run` alone, and there once. Elsewhere, where one could strike
-between two steps of the prompt and end the program, it is noted.
+SIGINT raises KeyboardInterrupt only inside `run`, and only once there. Elsewhere the signal is just recorded, because
+an exception between two steps of the prompt could end the program.
 """
 
 from __future__ import annotations
@@ -13,18 +13,18 @@ from types import FrameType
 
 
 class Interrupts:
-    """A context manager; within it the signal is handled as said above."""
+    """This context manager installs the SIGINT handler of the interactive shell."""
 
     def __init__(self) -> None:
         self._noted = False
         self._raises = False
 
     def forget(self) -> None:
-        """What came until now was meant for something that is over."""
+        """Discard any recorded Ctrl-C, which was meant for work that has ended."""
         self._noted = False
 
     def run(self, work: Callable[[], None]) -> bool:
-        """Do `work`, unless a Ctrl-C came since `forget`. Returns whether it was done to its end."""
+        """Call `work` unless a Ctrl-C has arrived since `forget`. Return whether it ran to completion."""
         if self._noted:
             return False
         try:
@@ -47,7 +47,7 @@ class Interrupts:
 
     def _struck(self, _: int, __: FrameType | None) -> None:
         if self._raises:
-            self._raises = False  # A second one could strike where the first is being dealt with, and escape.
+            self._raises = False  # A second interrupt could escape while the first is being handled.
             raise KeyboardInterrupt
         self._noted = True
 

@@ -1,7 +1,7 @@
-"""The names that a database knows: tables with their columns, functions, types, settings, keywords.
+"""This module reads a database's names for completion: tables, columns, functions, types, settings and keywords.
 
-Promises: values that never change, so that any thread may read them. Reading them takes a few queries and no lock.
-Leaves to others: when they are read (`catalog_reader.py`), which of them fit (`completion.py`).
+The values are immutable, so any thread may use them. Reading them takes a few queries and no lock. `catalog_reader.py`
+decides when to read them, and `completion.py` selects among them.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ if TYPE_CHECKING:
     from duckraft.engine.catalog.model import Catalog
 
 Query = Callable[[str], Iterator[Row]]
-"""Runs a statement and gives its rows, a few at a time."""
+"""A `Query` runs a statement and yields its rows lazily."""
 
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_$]*\Z", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
 class Relation:
-    """A table or something that is read like one. kind: `table`, `view`, `temporary table` or `system table`."""
+    """A `Relation` has the `kind` `table`, `view`, `temporary table` or `system table`."""
 
     schema: str
     name: str
@@ -39,7 +39,7 @@ class Relation:
 
 @dataclass(frozen=True, slots=True)
 class Function:
-    """A function or macro. signature: what it takes and gives, `(string, start) → VARCHAR`."""
+    """A `Function` is a function or macro, with a `signature` such as `(string, start) → VARCHAR`."""
 
     name: str
     signature: str
@@ -49,7 +49,7 @@ class Function:
 
 @dataclass(frozen=True)
 class Names:
-    """All names at one moment. version: of the catalog; 0 before anything was read."""
+    """`Names` is a snapshot of all names. `version` is the catalog version, or 0 before the first read."""
 
     version: int = 0
     relations: tuple[Relation, ...] = ()
@@ -58,22 +58,22 @@ class Names:
     types: tuple[str, ...] = ()
     settings: Mapping[str, str] = field(default_factory=dict)
     keywords: Mapping[str, str] = field(default_factory=dict)
-    """In capitals, each with DuckDB's category: `reserved`, `unreserved`, …"""
+    """This maps each upper-case keyword to DuckDB's category, such as `reserved` or `unreserved`."""
 
     @cached_property
     def _by_name(self) -> dict[tuple[str, ...], Relation]:
-        """By name, and by schema and name. A name alone means one in `main` rather than in another schema."""
+        """Return the relations keyed by (schema, name) and by bare name, for which `main` takes precedence."""
         found: dict[tuple[str, ...], Relation] = {}
         for one in (*self.relations, *self.temporary):
             schema, name = one.schema.lower(), one.name.lower()
             found[schema, name] = one
-            if schema == "main" or (name,) not in found:  # Temporary tables come last, and hide others.
+            if schema == "main" or (name,) not in found:  # Temporary tables come last and shadow the rest.
                 found[name,] = one
         return found
 
     @cached_property
     def tables(self) -> list[Offer]:
-        """The tables and views as statements name them."""
+        """Return the tables and views as candidates, qualified and quoted as needed."""
         return [
             Offer(self._written(one), one.kind, weight=one.kind == "system table")
             for one in (*self.temporary, *self.relations)
@@ -81,7 +81,7 @@ class Names:
 
     @cached_property
     def all_columns(self) -> list[Offer]:
-        """The columns of all the user's tables, for a statement that does not say yet what it reads."""
+        """Return the columns of all user tables as candidates, for a statement that names no table yet."""
         homes: dict[str, list[str]] = {}
         for one in (*self.temporary, *self.relations):
             for column in one.columns if one.kind != "system table" else ():
@@ -93,25 +93,25 @@ class Names:
 
     @cached_property
     def calls(self) -> list[Offer]:
-        """The functions as expressions call them."""
+        """Return the functions as candidates, each with its opening parenthesis."""
         return [Offer(f"{one.name}(", one.signature, CALL) for one in self.functions]
 
     def prepare(self) -> None:
-        """Work out now what would otherwise be worked out while a key waits."""
+        """Compute the cached properties now, so that no keystroke has to wait for them."""
         _ = self._by_name, self.tables, self.all_columns, self.calls, self.function_names
 
     def columns(self, parts: tuple[str, ...]) -> Sequence[Column]:
-        """The columns of a table, by the parts of its name; none if it is not known."""
+        """Return the columns of the table with these name parts, or none if it is unknown."""
         relation = self._by_name.get(tuple(part.lower() for part in parts[-2:]))
         return () if relation is None else relation.columns
 
     @cached_property
     def function_names(self) -> frozenset[str]:
-        """The names of all functions."""
+        """Return the names of all functions."""
         return frozenset(function.name for function in self.functions)
 
     def quoted(self, name: str) -> str:
-        """`name` as it must be written in SQL: in quotes only if it would mean something else without."""
+        """Return `name` for use in SQL, quoted only if necessary."""
         is_plain = _PLAIN_NAME.match(name) is not None and self.keywords.get(name.upper()) != "reserved"
         return name if is_plain else quote_identifier(name)
 
@@ -121,13 +121,13 @@ class Names:
 
 
 def read_version(query: Query) -> int:
-    """The version of the catalog, which grows with each change of a definition. Raises Error."""
+    """Query the catalog version, which increases with every schema change. Raises Error."""
     ((version,),) = query("SELECT catalog_version FROM duckraft.state")
     return int(version)
 
 
 def tables_of(catalog: Catalog) -> list[Relation]:
-    """The tables of a database in this process, at no cost."""
+    """Return the tables of an embedded database directly from its catalog."""
     return [
         Relation(one.schema, one.name, "table", one.columns)
         for one in catalog.listed_tables()
@@ -136,7 +136,7 @@ def tables_of(catalog: Catalog) -> list[Relation]:
 
 
 def read_tables(query: Query) -> list[Relation]:
-    """The same of any database. Raises Error."""
+    """Query the tables of an embedded or remote database. Raises Error."""
     return _relations(
         "table",
         query(
@@ -147,14 +147,14 @@ def read_tables(query: Query) -> list[Relation]:
 
 
 def read_views(query: Query) -> list[Relation]:
-    """The views, without temporary ones. Raises Error."""
+    """Query the views that are not temporary. Raises Error."""
     views = "SELECT view_name FROM duckdb_views() WHERE NOT internal AND NOT temporary"
-    # Columns of views are found by looking at all tables, so only if there are any.
+    # Finding the columns of views scans all tables, so skip it if there are no views.
     return _described(query, "view", f"table_name IN ({views})") if list(query(views)) else []
 
 
 def system_tables() -> list[Relation]:
-    """The tables of the schema `duckraft`."""
+    """Return the system tables in the `duckraft` schema."""
     from duckraft.engine.admin import registry
     from duckraft.engine.admin.system_tables.registry import LISTS
 
@@ -167,12 +167,12 @@ def system_tables() -> list[Relation]:
 
 
 def read_temporary(query: Query) -> tuple[Relation, ...]:
-    """The temporary tables and views of the session that runs the query. Raises Error."""
+    """Query the temporary tables and views of the session that runs `query`. Raises Error."""
     return tuple(_described(query, "temporary table", "table_catalog = 'temp'"))
 
 
 def read_language(query: Query) -> dict[str, Any]:
-    """What does not depend on tables: the fields `functions`, `types`, `settings`, `keywords`. Raises Error."""
+    """Query the `functions`, `types`, `settings` and `keywords` fields of `Names`. Raises Error."""
     functions = query(
         "SELECT function_name, system.main.arg_max(parameters, system.main.len(parameters)),"
         " system.main.arg_max(return_type, system.main.len(parameters)),"
@@ -216,7 +216,7 @@ def _described(query: Query, kind: str, condition: str) -> list[Relation]:
 
 
 def _relations(kind: str, rows: Iterable[Row]) -> list[Relation]:
-    """Relations from their schemas, names, and lists of names and types of columns."""
+    """Build relations from rows of schema, name, column names and column types."""
     return [
         Relation(schema, name, kind, [Column(*one) for one in zip(names, types, strict=True)])
         for schema, name, names, types in rows

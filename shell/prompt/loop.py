@@ -1,8 +1,8 @@
-"""The interactive shell: reads what is typed and has the interpreter run it, until the user leaves.
+"""This module is the interactive loop, which reads input and runs it until the user quits.
 
-Promises: Ctrl-C clears the line or cancels the statement and never leaves; Ctrl-D leaves. No escape codes on a terminal
-that does not know them, and no questions to the terminal whose answers could end up in the input.
-Leaves to others: how a line is edited (`editor.py`), what a statement does (`interpreter.py`).
+Ctrl-C clears the line or cancels the statement, and never quits; Ctrl-D quits. The shell sends no escape codes to a
+terminal that does not support them, and no requests whose answers could end up in the input. `editor.py` edits lines,
+and `interpreter.py` runs them.
 """
 
 from __future__ import annotations
@@ -24,13 +24,13 @@ from .known_names import read_temporary
 from .prompt_text import DEFAULT_CONSISTENCY, database_name, prompt_text
 
 _PLAIN_WORDS = {"exit": "\\q", "quit": "\\q", "help": "\\?"}
-"""What people type first when they do not know the commands yet."""
+"""New users tend to type these words before they know the commands."""
 _MAY_CHANGE_READS = re.compile(r"consistency|\breset\b|\\i|\.read", re.IGNORECASE)
 _MAY_CHANGE_TEMPORARY = re.compile(r"\btemp|\bdrop\b|\balter\b|\\i|\.read", re.IGNORECASE)
 
 
 def run_prompt(shell: Interpreter) -> int:
-    """Read and run until the user leaves. Returns the exit code: that of `\\q`, or 0, whatever the statements did."""
+    r"""Read and run input until the user quits. Return the code given to `\q`, or 0 even if statements failed."""
     if not shell.settings.quiet:
         shell.output.notice(greeting(shell))
     with Interrupts() as interrupts:
@@ -50,10 +50,10 @@ def run_prompt(shell: Interpreter) -> int:
 
 
 def greeting(shell: Interpreter) -> str:
-    """The first lines of an interactive shell."""
+    """Return the welcome message of the interactive shell."""
     where = "in-memory database (nothing is saved)" if shell.place is None else str(shell.place)
     if isinstance(shell.place, Path) and isinstance(shell.database, Database):
-        # A path that was mistyped has just become a new database.
+        # This alerts the user if a mistyped path has just created a new database.
         where += "" if any(shell.database.catalog.listed_tables()) else ", which has no tables yet"
     return (
         f"duckraft {__version__}, {where}.\nEnd SQL statements with a semicolon. Type \\? for help, \\q to "
@@ -62,7 +62,7 @@ def greeting(shell: Interpreter) -> str:
 
 
 class Prompt:
-    """The prompt of one interpreter, and what it knows of the session."""
+    """A `Prompt` reads input for one interpreter, and tracks the session state that it displays."""
 
     def __init__(self, shell: Interpreter, interrupts: Interrupts) -> None:
         self._shell = shell
@@ -74,7 +74,7 @@ class Prompt:
         self._editor = Editor(shell, self._reader, _is_plain_word)
 
     def read_and_run(self) -> None:
-        """One turn. Raises Quit, EOFError when the user leaves, KeyboardInterrupt when a line is dropped."""
+        """Read and run one input. Raises Quit or EOFError to quit, and KeyboardInterrupt for a discarded line."""
         shell = self._shell
         if shell.session is not self._session:
             self._forget_session()
@@ -85,15 +85,15 @@ class Prompt:
             shell.output.notice("Canceled.")
 
     def _is_shown(self) -> None:
-        """The prompt is on the screen, and keys are for it from now on."""
+        """Discard earlier interrupts and refresh the completion names, now that the prompt is on screen."""
         self._interrupts.forget()
         self._reader.look()
 
     def _run(self, text: str) -> None:
-        """Do what was typed, and learn from it. Raises Quit, KeyboardInterrupt."""
+        """Run the input and refresh the tracked session state. Raises Quit, KeyboardInterrupt."""
         shell = self._shell
         if _is_sql(text):
-            shell.next_input = text  # So it is not lost if there is no connection for it.
+            shell.next_input = text  # Keep the input for the next prompt in case it cannot be run.
             if not self._is_connected():
                 return
             shell.next_input = ""
@@ -101,11 +101,11 @@ class Prompt:
         self._learn(text)
 
     def close(self) -> None:
-        """End what runs beside the prompt."""
+        """Stop the background catalog reader."""
         self._reader.close()
 
     def _is_connected(self) -> bool:
-        """Whether a statement can run as it was meant: in the same transaction, or with a new connection in none."""
+        """Reconnect if needed. Return False if that fails or the statement's transaction was lost."""
         output = self._shell.output
         try:
             has_lost_transaction = self._shell.renew_connection()
@@ -117,14 +117,14 @@ class Prompt:
         return not has_lost_transaction
 
     def _forget_session(self) -> None:
-        """The connection is a new one, perhaps to another server or another database."""
+        """Reset the tracked state for a new session, which may be on another server or database."""
         self._session = self._shell.session
         self._name = database_name(_place(self._shell))
         self._consistency = DEFAULT_CONSISTENCY
         self._reader.start_over()
 
     def _learn(self, text: str) -> None:
-        """Ask the session for what the text may have changed in it, and no other session can tell."""
+        """Query the session for its consistency level and temporary tables if `text` may have changed them."""
         shell = self._shell
         if shell.session.closed or shell.session.transaction_state == "failed":
             return
@@ -134,14 +134,14 @@ class Prompt:
             if _MAY_CHANGE_TEMPORARY.search(text):
                 self._reader.set_temporary(read_temporary(lambda sql: iter(shell.query(sql))))
         except Error:
-            return  # The next statement will tell.
+            return  # The next statement will report the problem.
 
 
 def _place(shell: Interpreter) -> Path | str | None:
-    """Where the database is; of several servers, the one that is connected comes first."""
+    """Return the database's location. In a URL with several servers, the connected one comes first."""
     if not isinstance(shell.place, str):
         return shell.place
-    from duckraft.proxy.client import RemoteDatabase  # It is loaded already: there is one.
+    from duckraft.proxy.client import RemoteDatabase  # A remote connection has already loaded this.
 
     return shell.database.url if isinstance(shell.database, RemoteDatabase) else shell.place
 
@@ -151,17 +151,17 @@ def _bare(text: str) -> str:
 
 
 def _is_plain_word(text: str) -> bool:
-    """Whether `text` is one of the words that stand for a command: `exit`, `quit`, `help`."""
+    """Return whether `text` is `exit`, `quit` or `help`, which stand for commands."""
     return _bare(text) in _PLAIN_WORDS
 
 
 def _is_sql(text: str) -> bool:
-    """Whether `text` needs the database."""
+    """Return whether `text` is SQL rather than empty or a shell command."""
     return bool(text.strip()) and not text.lstrip().startswith(("\\", ".")) and not _is_plain_word(text)
 
 
 def run_input(shell: Interpreter, text: str) -> None:
-    """Do what was typed; errors were told, and the prompt comes back. Raises Quit."""
+    """Run typed input, and return to the prompt after an error or cancellation. Raises Quit."""
     text = _PLAIN_WORDS.get(_bare(text), text)
     try:
         shell.run_text(text)

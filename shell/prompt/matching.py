@@ -1,7 +1,7 @@
-"""Which names fit what was typed, and which of them best.
+"""This module filters and ranks completion candidates by case-insensitive fuzzy matching.
 
-Promises: a name fits if it has the letters in their order. Beginnings come first, then beginnings of words within the
-name, then other places, then scattered letters; upper and lower case are the same.
+A name matches if it contains the typed letters in order. Prefixes rank first, then prefixes of words within the name,
+then other substrings, and then scattered letters.
 """
 
 from __future__ import annotations
@@ -14,32 +14,32 @@ from dataclasses import field
 from duckraft.engine.lazy import dataclass
 
 MOST = 100
-"""So many are offered: more than anybody reads, few enough to draw at once."""
+"""At most this many candidates are offered, which is plenty to read and quick to draw."""
 
 COLUMN, ALIAS, CLAUSE, CALL = range(4)
-"""The weights of offers in an expression: what is likelier among names that fit equally well."""
+"""These weights order equally good matches in an expression, the most likely kind first."""
 
 _SCATTERED = 3
 _FEWEST_SCATTERED = 2
-"""A single letter is somewhere in nearly every name."""
+"""Fuzzy matching needs this many letters, since nearly every name contains any single letter."""
 
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """Something to complete to. meaning: what the menu says about it. weight: less is likelier."""
+    """An `Offer` is a completion candidate. `meaning` is its menu annotation; a lower `weight` ranks higher."""
 
     text: str
     meaning: str = ""
     weight: int = 0
     name: str = field(init=False, compare=False)
-    """The text in lower case, by which it is found."""
+    """This is the lower-case text, which is used for matching."""
 
     def __post_init__(self) -> None:
         object.__setattr__(self, "name", self.text.lower())
 
 
 def best(typed: str, offers: Sequence[Offer]) -> list[Offer]:
-    """The offers that fit, the likeliest first; of several with one text, the first."""
+    """Return the matching candidates, best first and without duplicates."""
     typed = typed.lower()
     fitting = [offer for offer in offers if typed in offer.name]
     if len(fitting) < MOST and len(typed) >= _FEWEST_SCATTERED:
@@ -58,9 +58,9 @@ def best(typed: str, offers: Sequence[Offer]) -> list[Offer]:
 
 
 def _with_letters(typed: str, offers: Sequence[Offer]) -> list[Offer]:
-    """The offers that have these letters in their order, but not side by side, and few between them."""
+    """Return the candidates that contain the typed letters in order and close together, but not as a substring."""
     letters = [re.escape(letter) for letter in typed]
-    # Each letter is looked for once: no text makes it go back and forth.
+    # The pattern searches for each letter only once, so it cannot backtrack badly.
     has_letters = re.compile(letters[0] + "".join(f"[^{letter}]*{letter}" for letter in letters[1:])).match
     found = [offer for offer in offers if has_letters(offer.name) and typed not in offer.name]
     farthest = _SCATTERED + 2 * len(typed) + 2
@@ -68,7 +68,7 @@ def _with_letters(typed: str, offers: Sequence[Offer]) -> list[Offer]:
 
 
 def _distance(typed: str, name: str) -> int:
-    """How far a name that fits is from what was typed. Both in lower case."""
+    """Return the rank of a matching name, where lower is better. Both arguments are in lower case."""
     at = name.find(typed)
     if at >= 0:
         return 0 if at == 0 else 1 if name[at - 1] in "_. " else 2

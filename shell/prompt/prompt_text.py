@@ -1,8 +1,10 @@
-"""What stands before the cursor: the database, who is logged in, the state of the transaction, how reads are.
+"""This module builds the prompt from the database, the user, the transaction state and the consistency level.
 
-flights>                 the database in the directory flights
-ada@db1*>                ada at the server db1, in a transaction
-ada@db1 (weak)!>         reads are weak; the transaction has failed, and waits for ROLLBACK
+For example:
+
+    flights>                 the database in the directory flights
+    ada@db1*>                user ada on server db1, in a transaction
+    ada@db1 (weak)!>         weak reads, in a failed transaction that needs ROLLBACK
 """
 
 from __future__ import annotations
@@ -18,15 +20,16 @@ _MARKS = {"none": "", "open": "*", "failed": "!"}
 
 
 def database_name(place: Path | str | None) -> str:
-    """The database in a word: its directory's name, or user and server."""
+    """Return a short name for the database: its directory's name, or the user and server."""
     if place is None:
         return IN_MEMORY
     if isinstance(place, Path):
         name = place.resolve().name or str(place)
     else:
-        from duckraft.proxy.client.target import DEFAULT_PORT  # Late: it takes as long as all the rest.
+        # Imported lazily: it takes as long to load as everything else.
+        from duckraft.proxy.client.target import DEFAULT_PORT
 
-        before, comma, _ = place.partition(",")  # Further servers follow the one that is connected.
+        before, comma, _ = place.partition(",")  # The connected server is listed first.
         parts = urlsplit(before if comma else place)
         socket = parts.query.removeprefix("socket=") if parts.query.startswith("socket=") else ""
         host = Path(unquote(socket)).name if socket else parts.hostname or ""
@@ -38,11 +41,11 @@ def database_name(place: Path | str | None) -> str:
 
 
 def prompt_text(name: str, transaction_state: str, consistency: str = DEFAULT_CONSISTENCY) -> str:
-    """The prompt of a first line. transaction_state: `none`, `open` or `failed`."""
+    """Return the prompt of the first line. `transaction_state` is `none`, `open` or `failed`."""
     reads = "" if consistency == DEFAULT_CONSISTENCY else f" ({consistency})"
     return f"{name}{reads}{_MARKS[transaction_state]}> "
 
 
 def continuation_text(width: int, is_open: str) -> str:
-    """The prompt of a further line, as wide as that of the first. is_open: the bracket or quote that is not closed."""
+    """Return a continuation prompt of `width` columns that shows the unclosed bracket or quote, `is_open`."""
     return f"{is_open or '-'}> ".rjust(width)[-width:]

@@ -1,7 +1,7 @@
-"""What the names in an unfinished statement mean: the tables, aliases and common table expressions at a place in it.
+"""This module finds the tables, aliases and CTEs in scope at a position in an unfinished statement.
 
-Promises: any text will do, also one that no parser takes; subqueries see what is around them, not the other way round.
-Leaves to others: which tables and columns there are (`known_names.py`), what is offered (`completion.py`).
+It accepts any text, even if no parser would. A subquery sees the enclosing scopes, but not the reverse.
+`known_names.py` supplies the tables and columns, and `completion.py` produces the candidates.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from duckraft.engine.parser.lexer import Kind, Lexeme
 from duckraft.engine.types import Column
 
 Lookup = Callable[[tuple[str, ...]], Sequence[Column]]
-"""The columns of a table, by the parts of its name; none if there is no such table."""
+"""A `Lookup` returns the columns of the table with the given name parts, or none if it is unknown."""
 
 _BEFORE_A_TABLE = frozenset({"FROM", "JOIN", "INTO", "UPDATE", "USING"})
 _END_OF_TABLES = frozenset(
@@ -42,14 +42,14 @@ _NO_ALIAS = _END_OF_TABLES | frozenset(
         *("BY", "PIVOT", "UNPIVOT", "FOR"),
     }
 )
-"""Words that go on behind a table and are not its alias."""
+"""These keywords can follow a table name and are not its alias."""
 _SET_OPERATIONS = frozenset({"UNION", "EXCEPT", "INTERSECT"})
 _FIRST_OF_A_QUERY = frozenset({"SELECT", "WITH", "FROM"})
 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """Something with columns that a statement reads or writes. name: its alias, or the last part of its name."""
+    """A `Source` is a relation that a statement uses. `name` is its alias or the last part of its name."""
 
     name: str
     columns: tuple[Column, ...]
@@ -57,7 +57,7 @@ class Source:
 
 @dataclass(slots=True)
 class _Group:
-    """What stands between two parentheses, or the whole statement. end: where the closing one is, or would be."""
+    """A `_Group` is parenthesized text or the whole statement. `end` is where it closes, or would close."""
 
     start: int
     end: int
@@ -67,9 +67,9 @@ class _Group:
 def sources_at(
     lexemes: Sequence[Lexeme], offset: int, lookup: Lookup
 ) -> tuple[list[Source], dict[str, Source]]:
-    """The tables whose columns can be named at `offset`, the innermost first; the common table expressions by name.
+    """Return the sources in scope at `offset`, innermost first, and the CTEs by name.
 
-    lexemes: of one statement, without comments.
+    `lexemes` are those of one statement, without comments.
     """
     group: _Group | None = _grouped(lexemes)
     found: list[list[Source]] = []
@@ -86,7 +86,7 @@ def sources_at(
 
 
 def _grouped(lexemes: Sequence[Lexeme]) -> _Group:
-    """The lexemes as a tree by their parentheses. One that is never closed reaches to the end."""
+    """Nest the lexemes into a tree by their parentheses. An unclosed group extends to the end."""
     end = lexemes[-1].end + 1 if lexemes else 1
     open_groups = [_Group(-1, end)]
     for lexeme in lexemes:
@@ -104,7 +104,7 @@ def _grouped(lexemes: Sequence[Lexeme]) -> _Group:
 
 
 def _word(items: Sequence[Lexeme | _Group], index: int) -> str:
-    """The bare word at `index` in capitals; an empty string if something else or nothing is there."""
+    """Return the bare word at `index` in upper case, or an empty string if there is none."""
     item = items[index] if 0 <= index < len(items) else None
     return item.upper if isinstance(item, Lexeme) else ""
 
@@ -115,14 +115,14 @@ def _symbol(items: Sequence[Lexeme | _Group], index: int) -> str:
 
 
 def _name(items: Sequence[Lexeme | _Group], index: int) -> str:
-    """The identifier at `index`, or an empty string."""
+    """Return the identifier at `index`, or an empty string."""
     item = items[index] if 0 <= index < len(items) else None
     is_name = isinstance(item, Lexeme) and item.kind in (Kind.WORD, Kind.QUOTED)
     return item.identifier if is_name and isinstance(item, Lexeme) else ""
 
 
 def _part_at(group: _Group, offset: int) -> list[Lexeme | _Group]:
-    """The query of a UNION and its like that `offset` is in."""
+    """Return the branch of a set operation, such as UNION, that contains `offset`."""
     part: list[Lexeme | _Group] = []
     for index, item in enumerate(group.items):
         if _word(group.items, index) in _SET_OPERATIONS:
@@ -139,7 +139,7 @@ def _part_at(group: _Group, offset: int) -> list[Lexeme | _Group]:
 def _common_table_expressions(
     group: _Group, known: Mapping[str, Source], lookup: Lookup
 ) -> dict[str, Source]:
-    """What `WITH name [(columns)] AS (query), …` makes at this level."""
+    """Return the `known` CTEs plus those that the WITH clause at this level defines."""
     items, found = group.items, dict(known)
     index = next((i for i in range(len(items)) if _word(items, i) == "WITH"), len(items)) + 1
     if _word(items, index) == "RECURSIVE":
@@ -166,7 +166,7 @@ def _common_table_expressions(
 def _sources(
     items: Sequence[Lexeme | _Group], expressions: Mapping[str, Source], lookup: Lookup
 ) -> list[Source]:
-    """What this query or change names as its tables."""
+    """Return the sources that a query or DML statement names."""
     found: list[Source] = []
     index, among_tables = 0, False
     while index < len(items):
@@ -184,7 +184,7 @@ def _sources(
 def _source(
     items: Sequence[Lexeme | _Group], index: int, expressions: Mapping[str, Source], lookup: Lookup
 ) -> tuple[Source | None, int]:
-    """The table, subquery or function at `index`, and where the text goes on."""
+    """Parse the table, subquery or function at `index`. Return it, or None, and the index after it."""
     while _word(items, index) in ("LATERAL", "ONLY"):
         index += 1
     item = items[index] if index < len(items) else None
@@ -203,7 +203,7 @@ def _source(
         expression = expressions.get(name.lower()) if len(parts) == 1 else None
         columns = expression.columns if expression is not None else lookup(tuple(parts))
         if index < len(items) and isinstance(items[index], _Group) and not columns:
-            index += 1  # The arguments of a table function.
+            index += 1  # Skip the arguments of a table function.
     else:
         return None, index
     if _word(items, index) == "AS":
@@ -219,7 +219,7 @@ def _source(
 
 
 def _renamed(columns: Sequence[Column], names: _Group | None) -> tuple[Column, ...]:
-    """The columns with the names of a list such as `t(a, b)`; there may be more names than columns are known."""
+    """Return the columns as renamed by a list such as `t(a, b)`, which may name more columns than are known."""
     if names is None:
         return tuple(columns)
     new = [name for index in range(len(names.items)) if (name := _name(names.items, index))]
@@ -228,7 +228,7 @@ def _renamed(columns: Sequence[Column], names: _Group | None) -> tuple[Column, .
 
 
 def _columns_of(group: _Group, expressions: Mapping[str, Source], lookup: Lookup) -> tuple[Column, ...]:
-    """The columns that a subquery gives, as far as they have names."""
+    """Return the named output columns of a subquery."""
     expressions = _common_table_expressions(group, expressions, lookup)
     items = _part_at(group, group.start)  # A UNION has the names of its first query.
     sources = _sources(items, expressions, lookup)
@@ -242,7 +242,7 @@ def _columns_of(group: _Group, expressions: Mapping[str, Source], lookup: Lookup
 
 
 def _select_list(items: Sequence[Lexeme | _Group]) -> Iterator[list[Lexeme | _Group]]:
-    """The expressions behind SELECT."""
+    """Yield the expressions of a select list."""
     one: list[Lexeme | _Group] = []
     for index, item in enumerate(items):
         if _word(items, index) in ("FROM", *_END_OF_TABLES):
@@ -256,7 +256,7 @@ def _select_list(items: Sequence[Lexeme | _Group]) -> Iterator[list[Lexeme | _Gr
 
 
 def _columns_selected(one: Sequence[Lexeme | _Group], sources: Sequence[Source]) -> Iterator[Column]:
-    """The column that an expression of a SELECT gives, several for a star; none if it has no name."""
+    """Yield the columns of a select list item: one, several for a star, or none if it has no name."""
     last = len(one) - 1
     if _symbol(one, last) == "*" and (last == 0 or _symbol(one, last - 1) == "."):
         of = _name(one, 0).lower() if last else ""

@@ -1,4 +1,4 @@
-"""The words of SQL that Tab offers, in the phrases in which they are written."""
+"""This module lists the SQL keywords and phrases that completion offers."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ STATEMENTS = (
     *("PIVOT", "UNPIVOT", "CALL", "PREPARE", "EXECUTE", "DEALLOCATE", "ANALYZE", "CHECKPOINT"),
     "SUBSCRIBE TO",
 )
-"""What a statement begins with."""
+"""These phrases can begin a statement."""
 
 CLAUSES = (
     *("FROM", "WHERE", "GROUP BY", "GROUP BY ALL", "HAVING", "ORDER BY", "ORDER BY ALL", "LIMIT", "OFFSET"),
@@ -126,7 +126,7 @@ CLAUSES = (
     ),
     *("SORTED BY", "COLOCATE WITH", "REFERENCE", "VALUES LESS THAN", "MAXVALUE"),
 )
-"""What it goes on with."""
+"""These phrases can continue a statement."""
 
 USUAL_TYPES = frozenset(
     {
@@ -134,7 +134,7 @@ USUAL_TYPES = frozenset(
         *("TIMESTAMP", "UUID", "VARCHAR"),
     }
 )
-"""Of nearly a hundred names of types, those that are meant most often."""
+"""These are the most common of nearly a hundred type names."""
 
 COLOURED = frozenset(word for phrase in (*STATEMENTS, *CLAUSES) for word in phrase.split())
-"""Single words that are shown as keywords."""
+"""These words are highlighted as keywords."""

@@ -1,1 +1,1 @@
-"""`\\top`: a live view of the activity of a database or cluster."""
+r"""This package implements `\top`, a live view of the activity of a database or cluster."""

@@ -1,4 +1,4 @@
-"""How `\\top` looks: a few tables that fit the window, however small it is."""
+r"""This module lays out `\top` as a few tables that fit a window of any size."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 _NARROW_COLUMNS = 60
 _SHARD_COLUMNS = 19
-"""What the bar of a shard takes."""
+"""Each shard's bar takes this many columns, including its labels."""
 _BAR_CHARS = 8
 _AGE_CHARS = 7
 _STATES = {
@@ -29,7 +29,7 @@ _STATES = {
 
 
 def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> RenderableType:
-    """The whole screen. before: the sample to which rates are reckoned; None for the first one."""
+    """Render the whole screen. Rates are computed against `before`, which is None for the first sample."""
     speeds = {} if before is None else rates(before, now)
     parts: list[RenderableType] = [
         _head(speeds, columns),
@@ -86,7 +86,7 @@ def _nodes(now: Sample, speeds: dict[str, Rate], columns: int, count: int) -> Re
 
 
 def _shards(shards: dict[int, float], columns: int, lines: int) -> tuple[RenderableType, int]:
-    """Bars next to one another, and how many lines they take."""
+    """Return a grid of per-shard bars and its height in lines."""
     across = max(columns // _SHARD_COLUMNS, 1)
     most = max(shards.values()) or 1
     cells = []

@@ -1,7 +1,7 @@
-"""What `\\top` shows, asked by SQL: one sample from the system tables, and the rates between two.
+r"""This module samples the system tables for `\top`, and computes the rates between two samples.
 
-Promises: statements that read system tables, such as its own, are left out everywhere.
-Leaves to others: how it looks (`drawing.py`), how often it is asked (`screen.py`).
+Statements that read system tables, including its own, are excluded. `drawing.py` renders the samples, and `screen.py`
+schedules them.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ _WAITS = """
 
 @dataclass(frozen=True, slots=True)
 class Node:
-    """A node. lag_s: how old what its replica lacks is; None without a cluster, or if nobody knows."""
+    """A `Node` is a node's status. `lag_s` is its replication lag, or None if unknown or without a cluster."""
 
     name: str
     role: str
@@ -53,7 +53,7 @@ class Node:
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A session that does something, or keeps a transaction open."""
+    """`Running` describes a session that is running a statement or has an open transaction."""
 
     node: str
     session: str
@@ -65,7 +65,7 @@ class Running:
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """A session that waits for a lock. blocked_by: the sessions that are in its way."""
+    """A `Wait` describes a session that waits for a lock. `blocked_by` lists the blocking sessions."""
 
     node: str
     session: str
@@ -76,10 +76,10 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """How things are at one moment. at: by the monotonic clock.
+    """A `Sample` is the activity at the monotonic time `at`.
 
-    work: by node, how many statements have run so far, how many of them failed, and how many milliseconds all took.
-    shards: by node and shard, how many statements have needed it so far.
+    `work` maps each node to its cumulative statement count, error count and milliseconds. `shards` maps each node and
+    shard to the cumulative count of statements that used the shard.
     """
 
     at: float
@@ -92,7 +92,7 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Rate:
-    """What a node did between two samples. mean_ms: of a statement; None if none has ended."""
+    """A `Rate` is a node's throughput between two samples. `mean_ms` is None if no statement finished."""
 
     statements: float
     errors: float
@@ -100,7 +100,7 @@ class Rate:
 
 
 def take(query: Callable[[str], list[Row]]) -> Sample:
-    """Ask how things are. Raises Error."""
+    """Take a sample from the system tables. Raises Error."""
     return Sample(
         time.monotonic(),
         [Node(*row) for row in query(_NODES)],
@@ -112,7 +112,7 @@ def take(query: Callable[[str], list[Row]]) -> Sample:
 
 
 def rates(before: Sample, now: Sample) -> dict[str, Rate]:
-    """By node, for those that answered both times."""
+    """Return the rates of the nodes that appear in both samples."""
     return {
         node: _rate(before.work[node], after, now.at - before.at)
         for node, after in now.work.items()
@@ -121,7 +121,7 @@ def rates(before: Sample, now: Sample) -> dict[str, Rate]:
 
 
 def shard_rates(before: Sample, now: Sample) -> dict[int, float]:
-    """Statements a second that have needed each shard, on the nodes that answered both times."""
+    """Return the statements per second of each shard, summed over the nodes that appear in both samples."""
     spent_s, answered = now.at - before.at, {node for node, _ in before.shards}
     found: dict[int, float] = {}
     for (node, shard), count in now.shards.items():
@@ -132,6 +132,6 @@ def shard_rates(before: Sample, now: Sample) -> dict[int, float]:
 
 
 def _rate(before: tuple[float, ...], after: tuple[float, ...], spent_s: float) -> Rate:
-    # A node that was started anew counts from zero.
+    # A restarted node counts from zero again.
     calls, errors, total_ms = (max(new - old, 0) for old, new in zip(before, after, strict=True))
     return Rate(calls / spent_s, errors / spent_s, total_ms / calls if calls else None)

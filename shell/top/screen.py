@@ -1,6 +1,6 @@
-"""The screen of `\\top`: it is drawn anew with each sample, and when the window changes, until somebody presses q.
+r"""This module runs the `\top` screen, redrawing it for each sample and window size until the user presses q.
 
-Promises: the terminal is as it was afterwards. No key waits for the database.
+The terminal is restored afterwards, and no keystroke waits for the database.
 """
 
 from __future__ import annotations
@@ -30,13 +30,16 @@ if TYPE_CHECKING:
     from duckraft.proxy.client import RemoteSession
 
 _LOOK_S = 0.1
-"""How soon a new sample and a new size of the window show."""
+"""New samples and window sizes are polled at this interval."""
 _ENDING = {b"q", b"Q", b"\x1b", b""}
 _LONGEST_KEY_BYTES = 16
 
 
 class Sampler:
-    """Takes samples in a thread of its own. samples: the last two, the latest last; error: why there are no more."""
+    """A `Sampler` takes samples in a background thread.
+
+    `samples` holds the last two, oldest first. `error` is the error that stopped the sampling, if any.
+    """
 
     def __init__(self, session: Session | RemoteSession, every_s: float) -> None:
         self.samples: tuple[Sample, ...] = ()
@@ -47,7 +50,7 @@ class Sampler:
         self._thread = start_thread(self._run, name="duckraft-top", daemon=True)
 
     def close(self) -> None:
-        """Take no more, and end the session."""
+        """Stop sampling and close the session."""
         self._over.set()
         while self._thread.is_alive():
             with suppress(Error):
@@ -69,7 +72,7 @@ class Sampler:
 
 
 def show(open_session: Callable[[], Session | RemoteSession], every_s: float) -> None:
-    """Show the screen until a key ends it. Raises Error if the database cannot be asked."""
+    """Show the screen until the user quits. Raises Error if the database cannot be queried."""
     console = Console(highlight=False, markup=False, emoji=False)
     sampler = Sampler(open_session(), every_s)
     error: Error | None = None
@@ -91,19 +94,19 @@ def show(open_session: Callable[[], Session | RemoteSession], every_s: float) ->
 
 
 def _is_ended() -> bool:
-    """Wait a moment for a key. Returns whether it was one that ends the screen, or nobody is there any more."""
+    """Wait briefly for a key, and return whether it was a quit key or the end of input."""
     if not select.select([sys.stdin], [], [], _LOOK_S)[0]:
         return False
     key = os.read(sys.stdin.fileno(), 1)
     if key == b"\x1b" and select.select([sys.stdin], [], [], 0)[0]:
-        os.read(sys.stdin.fileno(), _LONGEST_KEY_BYTES)  # An arrow or its like, which begins as Escape does.
+        os.read(sys.stdin.fileno(), _LONGEST_KEY_BYTES)  # Discard an escape sequence, such as an arrow key.
         return False
     return key in _ENDING
 
 
 @contextmanager
 def _single_keys() -> Iterator[None]:
-    """Inside, keys are not shown, and arrive without Enter."""
+    """Put the terminal in cbreak mode, in which keys arrive without Enter and are not echoed."""
     before = termios.tcgetattr(sys.stdin)
     try:
         tty.setcbreak(sys.stdin)

@@ -1,1 +1,1 @@
-"""`duckraft tour`: a guided tour of duckraft, using the flights that departed from New York in 2013."""
+"""This package implements `duckraft tour`, a guided tour that uses the flights from New York in 2013."""

@@ -1,4 +1,4 @@
-"""What the tour shows: chapters of statements and commands, each with the reason why it is worth a look."""
+"""This module holds the tour's content: chapters of statements and commands with their explanations."""
 
 from __future__ import annotations
 
@@ -10,11 +10,14 @@ from .flights import FlightFiles
 
 @dataclass(frozen=True, slots=True)
 class Stop:
-    """One statement. why: what to look at, in a sentence or two; empty if the one before has said it.
+    """A `Stop` is one statement of the tour.
 
-    plan: show its EXPLAIN before its rows. who: whose session runs it, if it is not the tour's own. waits: it is left
-    waiting for a lock; what came of it is told before the next one of the same session. fails: the SQLSTATE with which
-    it does. until: it is asked again until this stands in its rows.
+    - `why` explains it, and is empty if the previous explanation covers it.
+    - `plan` shows its EXPLAIN before its rows.
+    - `who` names the user whose session runs it, and is empty for the tour's own session.
+    - `waits` leaves it blocked on a lock. Its result is shown before that session's next statement.
+    - `fails` is the SQLSTATE with which it is expected to fail.
+    - `until` repeats it until this text appears in its rows.
     """
 
     why: str
@@ -28,7 +31,7 @@ class Stop:
 
 @dataclass(frozen=True, slots=True)
 class ClusterCommand:
-    """A `duckraft cluster …`, which anybody can type in another terminal. words: what follows."""
+    """A `ClusterCommand` runs `duckraft cluster` with the arguments `words`, as a user could in a terminal."""
 
     why: str
     words: tuple[str, ...]
@@ -36,7 +39,7 @@ class ClusterCommand:
 
 @dataclass(frozen=True, slots=True)
 class Chapter:
-    """A few stops with a title and an introduction."""
+    """A `Chapter` is a series of stops with a title and an introduction."""
 
     title: str
     intro: str
@@ -44,7 +47,7 @@ class Chapter:
 
 
 STARTING, LOADING = 1, 2
-"""The numbers of the chapters that start the nodes and make the tables; `START` and `preparation` do so for others."""
+"""These chapters start the nodes and load the tables. If they are skipped, `START` and `preparation` do that."""
 
 START = ClusterCommand(
     "Start three nodes on this machine, each with its own process and data directory. --allow-files lets "
@@ -73,7 +76,7 @@ _AIRPORT_COLUMNS = """\
 
 
 def chapters(files: FlightFiles, shards: int) -> tuple[Chapter, ...]:
-    """The whole tour, with `shards` shards for most tables; `files` hold the data."""
+    """Return all chapters, using the data in `files` and `shards` shards for the hash-sharded tables."""
     return (
         _nodes(),
         _sharding(files, shards),
@@ -88,7 +91,7 @@ def chapters(files: FlightFiles, shards: int) -> tuple[Chapter, ...]:
 
 
 def preparation(files: FlightFiles, shards: int) -> tuple[str, ...]:
-    """The statements without which most chapters have nothing to show: tables and their rows."""
+    """Return the statements that create and load the tables that most chapters need."""
     return (*(stop.sql for stop in _tables(shards)), *(stop.sql for stop in _loading(files)))
 
 

@@ -1,4 +1,4 @@
-"""Goes through the stops of a chapter: says why, runs what is there, shows what comes of it."""
+"""This module presents a chapter: it explains each stop, runs it and shows its result."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ _WAITING = "SELECT count(*) FROM duckraft.all_locks WHERE NOT granted"
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What came of a statement. tag: what it says that it did."""
+    """An `Answer` is a statement's result, with its command tag and duration."""
 
     columns: Sequence[Column]
     rows: Sequence[Row]
@@ -39,13 +39,13 @@ class Answer:
 
 
 class Guide:
-    """Has chapters shown on a page; their statements run where the stage says."""
+    """A `Guide` runs chapters on the cluster of `stage` and prints them to `page`."""
 
     def __init__(self, stage: Stage, page: Page) -> None:
         self._stage = stage
         self._page = page
         self._waiting: dict[str, Future[Answer]] = {}
-        """By whose it is: a statement that waits for a lock."""
+        """This maps each user to their statement that is waiting for a lock."""
 
     def show(self, number: int, chapter: Chapter) -> None:
         """Show a chapter. Raises errors.Error, KeyboardInterrupt."""
@@ -60,7 +60,7 @@ class Guide:
                     else:
                         self._show_statement(stop, threads)
             finally:
-                self._stage.dismiss()  # Whoever still waits is told so, and the threads end.
+                self._stage.dismiss()  # This fails any statement that still waits, so the threads end.
 
     def _show_statement(self, stop: Stop, threads: ThreadPoolExecutor) -> None:
         if stop.why:
@@ -92,7 +92,7 @@ class Guide:
             self._page.outcome(f"ERROR {error.sqlstate}: {error.message}")
 
     def _answer(self, session: RemoteSession, stop: Stop) -> Answer:
-        """What a statement answers, once it has what was waited for."""
+        """Run a statement, repeating it until its rows contain `stop.until` or the time runs out."""
         started_s = time.monotonic()
         while True:
             result = session.execute(stop.sql)

@@ -1,4 +1,4 @@
-"""What the tour writes on: plain lines for files and pipes, colour and boxes for a terminal."""
+"""This module prints the tour: as plain lines to files and pipes, and with color and boxes to a terminal."""
 
 from __future__ import annotations
 
@@ -17,42 +17,42 @@ PLAIN_WIDTH_CHARS = 100
 
 
 class Page(Protocol):
-    """The kinds of text in a tour."""
+    """A `Page` prints each kind of text in the tour."""
 
     def title(self, text: str) -> None:
-        """The tour's first line."""
+        """Print the tour's title."""
 
     def chapter(self, number: int, title: str, intro: str) -> None:
-        """The beginning of a chapter."""
+        """Print a chapter's heading and introduction."""
 
     def why(self, text: str) -> None:
-        """Why the next statement is worth a look."""
+        """Print the explanation of the next stop."""
 
     def command(self, line: str, output: str) -> None:
-        """A command line that was run, and what it said."""
+        """Print a command line that was run, and its output."""
 
     def statement(self, sql: str, who: str = "") -> None:
-        """A statement that is about to run. who: the person that runs it, if there are several."""
+        """Print a statement that is about to run. `who` names its user if there are several."""
 
     def plan(self, text: str) -> None:
-        """A plan, of several lines."""
+        """Print a query plan."""
 
     def rows(self, columns: Sequence[Column], rows: Sequence[Row], more: bool) -> None:
-        """The first rows of a result. more: there are others."""
+        """Print the first rows of a result. `more` means that further rows were omitted."""
 
     def outcome(self, text: str) -> None:
-        """What a statement did and how long it took."""
+        """Print a statement's outcome and duration."""
 
 
 def table_text(columns: Sequence[Column], rows: Sequence[Row], width_chars: int | None) -> str:
-    """Rows as the format `table` prints them."""
+    """Render rows in the `table` format."""
     screen = None if width_chars is None else Screen(width_chars, max_rows=0)
     batches = [batch_of_values(columns, rows)] if rows else []
     return "".join(FORMATS["table"].render(columns, batches, Style(screen=screen)))
 
 
 def _filled(text: str, first_indent: str = "", indent: str = "") -> str:
-    """`text` in lines of at most PLAIN_WIDTH_CHARS; paths and names stay whole, so that they can be copied."""
+    """Wrap `text` to `PLAIN_WIDTH_CHARS` without breaking paths or names, so that they can be copied."""
     return textwrap.fill(
         text,
         PLAIN_WIDTH_CHARS,
@@ -64,7 +64,7 @@ def _filled(text: str, first_indent: str = "", indent: str = "") -> str:
 
 
 class PlainPage:
-    """Lines of text without any escape codes."""
+    """A `PlainPage` prints text without escape codes."""
 
     def title(self, text: str) -> None:
         print(text)
@@ -93,7 +93,7 @@ class PlainPage:
 
 
 class TerminalPage:
-    """Colours and boxes, by rich."""
+    """A `TerminalPage` prints with colors and boxes, using rich."""
 
     def __init__(self) -> None:
         from rich.console import Console
@@ -156,5 +156,5 @@ class TerminalPage:
 
 
 def page_for_standard_output() -> Page:
-    """The page that suits what standard output is."""
+    """Return a `TerminalPage` if standard output supports color, or else a `PlainPage`."""
     return TerminalPage() if wants_colour(sys.stdout) else PlainPage()

@@ -1,7 +1,7 @@
-"""Runs the tour: starts a cluster, goes through the chapters, cleans up.
+"""This module runs the tour: it starts a cluster, shows the chapters and cleans up.
 
-Promises: without a terminal it is plain text, waits for nobody and exits 0; the cluster that it makes for itself
-is gone at the end, processes and directory, whatever happens.
+Without a terminal, the tour prints plain text, never pauses, and exits with 0 on success. Whatever happens, the
+processes and directory of its temporary cluster are removed at the end.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
 def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int] = ()) -> int:
     """Show the tour and return the exit code.
 
-    path: a directory that must be new or empty; None for one that is removed at the end. pause: wait for Enter between
-    chapters, if there is a terminal to press it on. chosen: the numbers of the chapters to be shown; none for all.
+    `path` is a new or empty directory for the cluster, or None for a temporary one. `pause` waits for Enter between
+    chapters in a terminal. `chosen` lists the chapter numbers to show, and is empty for all.
     """
     if path is not None and path.exists() and any(path.iterdir()):
         return _refuse(f"{path} is not empty: the tour needs a new or empty directory for its cluster")
@@ -53,7 +53,7 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
 
 
 def _show(stage: Stage, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool) -> None:
-    """Show the chapters, with what they need of those that are left out. Raises errors.Error."""
+    """Show the chosen chapters, first doing any setup that skipped chapters would do. Raises errors.Error."""
     page = page_for_standard_output()
     page.title("A tour of duckraft, using a three-node cluster and the flights that left New York in 2013.")
     guide = Guide(stage, page)

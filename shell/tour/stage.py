@@ -1,7 +1,4 @@
-"""The cluster on which the tour plays, and the sessions of those who take part.
-
-Promises: `close` leaves no process behind, whatever happened before.
-"""
+"""This module manages the tour's cluster and its users' sessions. `close` never leaves a process running."""
 
 from __future__ import annotations
 
@@ -22,9 +19,9 @@ _ENDED_S = 10.0
 
 
 class Stage:
-    """folder: of the cluster, which `command(["up"])` makes. Also a context manager.
+    """A `Stage` is a context manager for the cluster that `command(["up"])` creates in `folder`.
 
-    keeps: let the nodes end in order, so that they can be started again.
+    With `keeps`, the nodes shut down gracefully, so that they can be started again.
     """
 
     def __init__(self, folder: Path, *, keeps: bool) -> None:
@@ -34,7 +31,7 @@ class Stage:
         self._sessions: dict[str, RemoteSession] = {}
 
     def command(self, words: Sequence[str]) -> str:
-        """What `duckraft cluster …` prints. Raises OperationalError with what it has told of an error."""
+        """Run `duckraft cluster …` and return its output. Raises OperationalError with its error output."""
         output, errors = io.StringIO(), io.StringIO()
         with redirect_stdout(output), redirect_stderr(errors):
             code = cluster_command.main([*words, "--dir", str(self.folder)], standalone_mode=False)
@@ -43,7 +40,7 @@ class Stage:
         return output.getvalue()
 
     def session(self, who: str = "") -> RemoteSession:
-        """The session of somebody, made when it is asked for, each at another node. Raises errors.Error."""
+        """Return a user's session, opening it on first use on the next node in turn. Raises errors.Error."""
         if who not in self._sessions:
             nodes = find_nodes(self.folder)
             (address, *_) = nodes[len(self._sessions) % len(nodes)].settings["lines"]
@@ -52,13 +49,13 @@ class Stage:
         return self._sessions[who]
 
     def dismiss(self) -> None:
-        """End the sessions of all others; the tour's own stays."""
+        """Close all sessions except the tour's own."""
         for who in [who for who in self._databases if who]:
             del self._sessions[who]
             self._databases.pop(who).close()
 
     def close(self) -> None:
-        """End all sessions and nodes; these also where a second Ctrl-C ends the farewell."""
+        """Close all sessions and stop the nodes, killing them even if a second Ctrl-C interrupts the shutdown."""
         try:
             for database in self._databases.values():
                 with suppress(Error):
@@ -71,7 +68,7 @@ class Stage:
                 self._kill()
 
     def _kill(self) -> None:
-        """End the nodes at once. Raises errors.Error if there are none."""
+        """Kill all nodes. Raises errors.Error if there is no cluster."""
         processes = [node.process for node in find_nodes(self.folder)]
         killed = [process for process in processes if process is not None and process.send(signal.SIGKILL)]
         for process in killed:

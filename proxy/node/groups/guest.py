@@ -1,8 +1,8 @@
-"""This node as a guest in the cluster of a group: it has sessions there, and is no member.
+"""This module lets a node open sessions in a replication group without being a member of it.
 
-Promises: a session for changes is at the primary, or where that was a moment ago. What there is to know of
-the group is asked for when somebody needs it; a guest whom nobody needs sends nothing.
-Leaves to others: which groups there are (`groups.py`), the sessions themselves (`sessions.py`).
+A session for writes is opened on the group's primary, or on the member that was the primary a moment ago. The group's
+status is fetched on demand, so an unused client sends nothing. `groups.py` tracks which groups exist, and `sessions.py`
+implements the sessions.
 """
 
 from __future__ import annotations
@@ -23,23 +23,23 @@ from ..sessions import NodeSession, NodeSessions
 from .standing import Standing, ask_standing
 
 _GUESTS = 1 << 30
-"""Their numbers are higher than those of all members."""
+"""Guests' node numbers start here, above the numbers of all members."""
 _ASK_S, _RUN_S = 0.5, 1.0
 _LAST = 2
 _SILENT_S = 1.25
 """Quiet nodes are pinged at least once a second."""
 _NEEDED_S = 10.0
-"""For so long after its last use, a guest without sessions goes on pinging."""
+"""A guest without sessions keeps pinging for this long after its last use."""
 _KNOWN_S = 0.2
-"""For so long a primary is taken for granted."""
+"""The identity of the primary is cached for this long."""
 _HEARD_S = 5.0
-"""And for so long who else is there, unless one falls silent."""
+"""The list of live members is cached for this long. Members that fall silent are left out sooner."""
 
 
 class Guest:
-    """Until `close`. Any thread may call its methods.
+    """A `Guest` is this node's thread-safe client of one replication group.
 
-    me: who this node is in its own cluster. group: whose addresses may change. on_loss: as in `Links`.
+    `me` is the node's identity in its own cluster. The addresses in `group` may change. `on_loss` is passed to `Links`.
     """
 
     def __init__(
@@ -49,27 +49,30 @@ class Guest:
         group: Group,
         on_loss: Callable[[], None] = lambda: None,
     ) -> None:
-        # A number is one node's for good, while another may get its name.
+        # Node numbers are never reused, whereas names can be.
         itself = NodeIdentity(group.id, _GUESTS + me.number, f"guest {me.number}", me.id)
         self.group = group
-        """As it was noted last."""
+        """This is the latest known record of the group."""
         self._links = Links(itself, credentials, cluster=f'the group "{group.name}"', shown=node_of_member)
         self._links.on_loss = on_loss
         self._sessions = NodeSessions(self._links)
         self._asking = threading.Lock()
         self._known: dict[str, Standing] = {}
-        """The members, by their addresses."""
+        """This maps each member's address to its status."""
         self._primary: Standing | None = None
         self._known_until_s = 0.0
         self._heard_until_s = 0.0
         self._needed_s = time.monotonic()
 
     def close(self) -> None:
-        """End all sessions there. Closing twice is fine."""
+        """End all sessions in the group. This is idempotent."""
         self._links.close()
 
     def open_session(self, client: Client, timeout_s: float) -> NodeSession | None:
-        """A session at the primary; None if there is none now. timeout_s: for a node that does not answer."""
+        """Open a session on the primary, or return None if no primary is available.
+
+        `timeout_s` limits the wait for an unresponsive node.
+        """
         with self._asking:
             if (
                 self._primary is None
@@ -81,7 +84,7 @@ class Guest:
         return None if primary is None else self.open_at(primary, client, timeout_s)
 
     def open_at(self, member: Standing, client: Client, timeout_s: float) -> NodeSession | None:
-        """A session at a member; None if it cannot be reached."""
+        """Open a session on `member`, or return None if it is unreachable."""
         self._need()
         try:
             session = self._sessions.open_as_its_own(member.number, client, timeout_s)
@@ -92,7 +95,7 @@ class Guest:
         return session
 
     def present(self) -> Sequence[Standing]:
-        """The members that are there, as was told a while ago: the primary first."""
+        """Return the live members according to the cached status, with the primary first."""
         with self._asking:
             if time.monotonic() > self._heard_until_s:
                 self.standing()
@@ -101,7 +104,7 @@ class Guest:
         return sorted(found, key=lambda one: not one.is_primary)
 
     def is_complete(self) -> bool:
-        """Whether each node of the group has a member that votes. It asks only if that was not so last."""
+        """Return whether every node of the group has a live voting member, refreshing a cached negative answer."""
         if not self._has_all(self._known.values()):
             self.standing()
         return self._has_all(self._known.values())
@@ -110,7 +113,7 @@ class Guest:
         return {node_of_member(one.name) for one in members if one.is_present}.issuperset(self.group.nodes)
 
     def execute(self, *statements: str) -> list[Row]:
-        """Run statements at the primary, as who may do everything: the rows of the last. Raises errors.Error."""
+        """Run statements on the primary as a superuser, and return the rows of the last. Raises errors.Error."""
         session = self.open_session(Client(), _RUN_S)
         if session is None:
             raise self._no_primary()
@@ -121,7 +124,10 @@ class Guest:
         return rows
 
     def ask(self, service: str, request: bytes, timeout_s: float) -> Generator[bytes, None, None]:
-        """What the last known primary answers, as `Links.ask` gives it. Raises errors.Error; then the next is found."""
+        """Send a request to the last known primary and yield the response, as `Links.ask` does.
+
+        Raises errors.Error, after looking up the current primary for the next call.
+        """
         with self._asking:
             if self._primary is None or self._is_silent(self._primary):
                 self.standing()
@@ -142,19 +148,19 @@ class Guest:
         )
 
     def release(self, members: Iterable[str]) -> None:
-        """Have some belong to the group's cluster no longer, whether they are there or not. Raises errors.Error."""
+        """Drain members and remove them from the group, whether or not they are live. Raises errors.Error."""
         for member in members:
             self.execute(f"DRAIN NODE {quote_identifier(member)}")
-            self._known_until_s = 0.0  # It may have been the primary.
+            self._known_until_s = 0.0  # The drained member may have been the primary.
             self.execute(f"REMOVE NODE {quote_identifier(member)}")
 
     def standing(self) -> Sequence[Standing]:
-        """The members of the group's cluster, as the first tells that knows a primary; else as any does."""
+        """Fetch the status of the group's members from the first node that knows a primary, or else from any."""
         self._need()
         told: Sequence[Standing] = ()
         for address in sorted(self.group.addresses.values(), key=self._turn):
             if told and self._turn(address) == _LAST:
-                break  # It would be heard by now if it were back.
+                break  # A silent node would have been heard from if it were back.
             try:
                 told = ask_standing(self._links, address, _ASK_S) or told
             except Error:
@@ -170,13 +176,13 @@ class Guest:
         return told
 
     def stopped_by_disks(self) -> Sequence[str]:
-        """The members whose disks were full when it was last asked, if the others are too few for a primary."""
+        """Return the members last reported to have full disks if the rest are no quorum, or else an empty list."""
         members = list(self._known.values())
         full = [one.name for one in members if one.is_full]
         return full if 2 * len(full) >= len(members) else []
 
     def without_quorum_s(self) -> float:
-        """For how long most of the members have been silent; 0 if they are not, or that is not known."""
+        """Return how long too many members for a quorum have been silent, or 0 if that is unknown."""
         heard_s = sorted(
             (self._links.last_heard_s(one.number) or 0.0 for one in self._known.values()), reverse=True
         )
@@ -184,7 +190,7 @@ class Guest:
         return time.monotonic() - last_s if last_s else 0.0
 
     def look(self) -> None:
-        """End the sessions at a node that is silent, once another one is the primary: nobody need wait for it."""
+        """Abort the sessions on a silent node once another node is the primary, so that they stop waiting."""
         used = [one for one in self._known.values() if self._sessions.has_some(one.number)]
         self._links.watch(bool(used) or time.monotonic() < self._needed_s + _NEEDED_S)
         silent = list(filter(self._is_silent, used))
@@ -204,7 +210,7 @@ class Guest:
         return heard_s is not None and time.monotonic() - heard_s > _SILENT_S
 
     def _turn(self, address: str) -> int:
-        """When a node is asked: first who was the primary, last who is silent."""
+        """Return the sort key for polling a node: the last primary comes first, and silent nodes last."""
         node = self._known.get(address)
         if node is None:
             return 1

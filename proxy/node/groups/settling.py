@@ -1,8 +1,8 @@
-"""Ends what stayed undone in groups because the node that coordinated it is gone, and deadlocks over several of them.
+"""This module finishes work that a failed coordinator left in groups, and breaks deadlocks across groups.
 
-The primary looks for prepared transactions, also in its own database, and finishes changes of definitions. All other
-nodes look less often, for groups that the primary does not reach: whoever is first settles one.
-Leaves to others: what their outcome is (`duckraft.engine.cluster.distributed`).
+The primary searches for prepared transactions, including those in its own database, and finishes interrupted DDL. The
+other nodes search less often, to cover groups that the primary cannot reach. The first node to find a transaction
+resolves it. `duckraft.engine.cluster.distributed` determines the outcome.
 """
 
 from __future__ import annotations
@@ -30,11 +30,14 @@ INTERVAL_S = 5.0
 DEADLOCKS_S = 1.0
 _OTHERS_S, _FORGETS_S = 20.0, 60.0
 _EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
-"""After a failure, the primary looks so often for so long: writers may be waiting."""
+"""After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""
 
 
 class Settling:
-    """For one node, until `close`. condition: of a group by its name; raises errors.Error."""
+    """`Settling` runs one node's recovery and deadlock detection threads until `close`.
+
+    `condition` returns the `Condition` of the named group, or raises errors.Error.
+    """
 
     def __init__(
         self, database: Database, condition: Callable[[str], Condition] = lambda _: Condition()
@@ -47,7 +50,7 @@ class Settling:
         for session in self._sessions:
             session.is_counted = False
         settling, finishing, waiting = (session.context for session in self._sessions)
-        # Each in its own thread: DDL waits for the locks of prepared transactions.
+        # Each task has its own thread, because DDL waits for the locks of prepared transactions.
         self._recovering: list[Repeating] = []
         self._recovering += [
             Repeating("groups' prepared transactions", partial(self._settle, settling), INTERVAL_S),
@@ -56,13 +59,13 @@ class Settling:
         self._deadlocks = Repeating("groups' deadlocks", partial(end_deadlocks, waiting), DEADLOCKS_S)
 
     def hurry(self) -> None:
-        """A process may have failed, or this node has become the primary. Returns at once."""
+        """Speed up recovery after a suspected failure or this node's promotion. This does not block."""
         self._eager_until_s = time.monotonic() + _EAGER_S
         for one in self._recovering:
             one.wake()
 
     def close(self) -> None:
-        """End it. Closing twice is fine."""
+        """Stop the threads and close their sessions. This is idempotent."""
         for one in (*self._recovering, self._deadlocks):
             one.close()
         for session in self._sessions:
@@ -77,7 +80,7 @@ class Settling:
             return
         self._looked_s, groups = now_s, groups_of(context)
         for group in [HOME, *groups] if groups else ():
-            with suppress(Error):  # It has no primary now, or somebody else does it.
+            with suppress(Error):  # The group has no primary, or another node is resolving it.
                 found = condition_of(context.gateway) if group == HOME else self._condition(group)
                 if found.has_prepared:
                     settle_group(sessions_of(context), group, orphans=found.orphans)
@@ -87,5 +90,5 @@ class Settling:
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
 
     def _finish(self, context: Context) -> None:
-        with suppress(Error):  # A group that it needs has no primary now.
+        with suppress(Error):  # A group that the DDL needs has no primary.
             finish(context)

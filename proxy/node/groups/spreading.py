@@ -1,10 +1,10 @@
-"""Brings the groups of a restored cluster, which begin on its first node, to the nodes that join.
+"""This module spreads the groups of a restored cluster from its first node to the nodes that join.
 
-Nobody says how many will come. So the groups are laid out anew whenever some have joined: for an hour, and beyond that
-until each has as many replicas as it had. From then on they stay where they are, as any group does.
-Promises: whoever is the primary goes on with it.
-Leaves to others: which nodes a group gets (`duckraft.engine.consensus.coordination.group_placement`), moving it
-(`db.replication`).
+The final number of nodes is unknown, so the groups are placed again whenever nodes have joined. This goes on for an
+hour, and beyond that until each group has its original number of replicas. After that the groups stay where they are,
+like any other group. After a failover, the new primary continues the work.
+
+`duckraft.engine.consensus.coordination.group_placement` chooses a group's nodes, and `db.replication` moves it.
 """
 
 from __future__ import annotations
@@ -27,16 +27,19 @@ from duckraft.engine.lazy import dataclass
 OPEN_S = 3600.0
 _KEY = b"restored/groups"
 _CALM_S = 2.0
-"""Nodes that join together should be there first."""
+"""The set of nodes must be stable for this long, so that nodes that join together are placed together."""
 _MOVE_S = 5.0
-"""For so long a move is waited for at a time: a node that stops waits for that."""
+"""Each wait for a group to move lasts at most this long, because it delays the node's shutdown."""
 
 log = logging.getLogger("duckraft.groups")
 
 
 @dataclass(frozen=True, slots=True)
 class _Note:
-    """replicas: by group. begun_at: in seconds since 1970. nodes: those for which the groups are laid out by now."""
+    """A `_Note` records the progress of the placement in the coordination store.
+
+    `replicas` is the target count per group, `begun_at` is a Unix time, and `nodes` lists the nodes already covered.
+    """
 
     replicas: Mapping[str, int]
     begun_at: float
@@ -44,7 +47,7 @@ class _Note:
 
 
 def begin_spreading(store: Store, replicas: Mapping[str, int]) -> None:
-    """Note that groups are to have so many replicas, by their names. Raises StoreUnavailableError."""
+    """Record the target replica count of each named group. Raises StoreUnavailableError."""
     _keep(store, _Note(replicas, time.time(), []))
 
 
@@ -53,7 +56,7 @@ def _keep(store: Store, note: _Note) -> None:
 
 
 class Spreading:
-    """Of one node. One thread calls `look`, again and again. clock: seconds since 1970."""
+    """`Spreading` places restored groups. One thread calls `look` periodically; `clock` returns Unix time."""
 
     def __init__(self, database: Database, store: Store, clock: Callable[[], float] = time.time) -> None:
         self._database = database
@@ -61,15 +64,15 @@ class Spreading:
         self._clock = clock
         self._is_over = False
         self._seen: tuple[Mapping[str, str], float] = {}, 0.0
-        """The nodes that were there at the last look, with their zones, and since when."""
+        """This holds the live nodes and their zones at the last poll, and when they last changed."""
 
     def is_due(self) -> bool:
-        """Whether there are nodes for which the groups are not laid out yet. Raises StoreUnavailableError."""
+        """Return whether the placement does not yet cover some live node. Raises StoreUnavailableError."""
         note = self._note()
         return note is not None and not self._zones().keys() <= set(note.nodes)
 
     def look(self) -> None:
-        """Do what is to be done now."""
+        """Advance the placement of restored groups if this node is the primary."""
         try:
             if cluster_of(self._database.gateway).is_primary and (note := self._note()) is not None:
                 self._spread(note)
@@ -93,7 +96,7 @@ class Spreading:
 
     def _note(self) -> _Note | None:
         entry = None if self._is_over else self._store.get(_KEY, serializable=True)
-        self._is_over = entry is None  # Only who founds the cluster makes one.
+        self._is_over = entry is None  # The record is only created when the cluster is bootstrapped.
         return None if entry is None else _Note(**json.loads(entry.value))
 
     def _zones(self) -> dict[str, str]:

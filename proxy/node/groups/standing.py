@@ -1,7 +1,4 @@
-"""What a node tells those who are no members of its cluster: who is, who is there, and who is the primary.
-
-Leaves to others: who asks (`guest.py`).
-"""
+"""This module reports a cluster's members, their liveness and its primary to non-members (`guest.py`)."""
 
 from __future__ import annotations
 
@@ -21,14 +18,15 @@ from ..links.services import Peer
 
 _SERVICE = "standing"
 _WITH_DISKS = b"disks"
-"""The request of who knows `is_full`: guests of earlier versions take no such field."""
+"""A client sends this request if it understands `is_full`. Earlier versions reject that field."""
 
 
 @dataclass(frozen=True, slots=True)
 class Standing:
-    """A member of a cluster, as one of them knows it. is_present: whether it is there, and votes.
+    """A `Standing` is the status of a cluster member, as seen by the reporting node.
 
-    is_full: whether it takes nothing for want of room on its disk.
+    `is_present` means that the member is live and votes. `is_full` means that it refuses writes because its disk is
+    full.
     """
 
     number: int
@@ -40,14 +38,14 @@ class Standing:
 
 
 class Told:
-    """What this node tells. Others may ask from the moment that it is made, and are answered once it is `known`."""
+    """`Told` answers status requests. Until `know` is called, it answers with a retryable error."""
 
     def __init__(self, links: Links) -> None:
         self._known: tuple[Replica, Duties] | None = None
         links.serve(_SERVICE, self._answer)
 
     def know(self, replica: Replica, duties: Duties) -> None:
-        """The node takes part."""
+        """Start answering requests, now that the node participates in its cluster."""
         self._known = replica, duties
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
@@ -74,7 +72,7 @@ class Told:
 
 
 def ask_standing(links: Links, address: str, timeout_s: float) -> Sequence[Standing]:
-    """What the node there tells. Raises errors.Error."""
+    """Fetch the status of all members from the node at `address`. Raises errors.Error."""
     return msgspec.json.decode(
         b"".join(links.ask(address, _SERVICE, _WITH_DISKS, timeout_s)), type=list[Standing]
     )

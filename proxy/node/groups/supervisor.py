@@ -1,10 +1,8 @@
-"""Sees to it that the groups that have shards on this node run here, each in a process of its own.
+"""This module runs one child process for each replication group that has shards on this node.
 
-    groups/ID/      below the node's directory: that of the group's node (`directory.py`)
-
-Promises: what is noted of groups in the coordination store comes true here, also behind a restart; without the store,
-as it was known last.
-Leaves to others: noting groups and hearing of them, what each process needs (`group_node.py`).
+Each process has the data directory `groups/ID/` under the node's directory (`directory.py`). The processes follow the
+group records in the coordination store, also after a restart. While the store is unavailable, the last known records
+apply. Other modules write and watch the records, and `group_node.py` manages each process.
 """
 
 from __future__ import annotations
@@ -28,7 +26,10 @@ log = logging.getLogger("duckraft.groups")
 
 
 class Supervisor:
-    """Of one node, until `close`. me, options: who it is, and what it was started with. known: the groups at first."""
+    """A `Supervisor` manages one node's group processes until `close`.
+
+    `me` and `options` are the node's identity and startup options. `known` holds the initial group records.
+    """
 
     def __init__(
         self, me: NodeIdentity, options: NodeOptions, records: GroupRecords, known: KnownGroups
@@ -37,12 +38,12 @@ class Supervisor:
         self._options = options
         self._records = records
         self.known = known
-        """Whoever hears of others sets them here."""
+        """The owner replaces these group records when it learns of changes."""
         self._processes: dict[str, GroupNode] = {}
         self._repeating = Repeating("groups' processes", self.look, _LOOK_S)
 
     def processes(self) -> int:
-        """How many this node has, with its own."""
+        """Return the number of this node's processes, including the main one."""
         return 1 + len(self._processes)
 
     def wake(self) -> None:
@@ -50,16 +51,16 @@ class Supervisor:
         self._repeating.wake()
 
     def close(self) -> None:
-        """Stop the processes in order. Closing twice is fine."""
+        """Shut down the processes gracefully. This is idempotent."""
         self._repeating.close()
         self._stop(list(self._processes))
 
     def look(self) -> None:
-        """Do what is to be done now."""
+        """Start and stop processes to match the known group records."""
         known, name = self.known, self._me.name
         if any(name in nodes for nodes in known.left.values()):
             with suppress(StoreUnavailableError):
-                self._leave()  # Before it may belong to a group once more.
+                self._leave()  # Clean up before the node can rejoin the group.
         mine = {
             group.id: group
             for group in known.groups
@@ -70,20 +71,20 @@ class Supervisor:
             if group.id not in self._processes:
                 folder = self._options.member.data / GROUPS_NAME / group.id
                 self._processes[group.id] = GroupNode(self._me, self._options, self._records, folder)
-            with suppress(StoreUnavailableError):  # The others may need nothing of it.
+            with suppress(StoreUnavailableError):  # The other groups may not need the store.
                 self._processes[group.id].look(group, 1 + len(mine))
         is_steady = all(group.is_founded and self._processes[id_].is_running for id_, group in mine.items())
         self._repeating.interval_s = _STEADY_LOOK_S if is_steady else _LOOK_S
 
     def _stop(self, ids: list[str]) -> None:
-        """End these processes one by one: a transaction would wait in one's lull, and keep another from draining."""
+        """Stop processes one at a time: a transaction paused by one's quiesce would keep another from draining."""
         for process in [self._processes.pop(id_) for id_ in ids]:
             process.ask_to_stop()
             process.wait()
 
     def _leave(self) -> None:
-        """Remove what is here of groups that are no more, or elsewhere. Raises StoreUnavailableError."""
-        latest = self._records.read()  # What this node has heard may be old: it may have come back since.
+        """Remove the processes and files of groups that were dropped or moved. Raises StoreUnavailableError."""
+        latest = self._records.read()  # `known` may be stale: a group may have moved back here.
         for id_ in [id_ for id_, nodes in latest.left.items() if self._me.name in nodes]:
             self._stop([id_] if id_ in self._processes else [])
             folder = self._options.member.data / GROUPS_NAME / id_

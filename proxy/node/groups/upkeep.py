@@ -1,10 +1,12 @@
-"""What the primary of the home cluster sees to in all groups.
+"""This module is the maintenance that the metadata group's primary performs on all replication groups.
 
-Promises: the settings of the home cluster hold in its groups, but for those of alerts and balancing. A drained node
-is so in its groups, too, unless all of theirs are. Where a node was replaced by another one of its name, the group has
-the new one, and does not count the old one any longer. Where the cluster has more nodes than replicas, those that keep
-no group form some. A node is the primary of several groups only where the others of theirs have as much to do.
-Leaves to others: groups that somebody asks for (`duckraft.engine.admin.replication`).
+- Cluster settings are propagated to the groups, except those for alerts and balancing.
+- A drained node is also drained in each of its groups, unless all of that group's nodes are drained.
+- When a node is replaced by another of the same name, the group removes the old member once it has the new one.
+- If the cluster has more nodes than replicas, nodes without a group form new groups.
+- A node is the primary of several groups only if the other nodes of those groups are similarly loaded.
+
+`duckraft.engine.admin.replication` handles groups that an administrator requests.
 """
 
 from __future__ import annotations
@@ -27,10 +29,13 @@ from .guest import Guest
 
 _LOOK_S = 1.0
 _PART_S = 20.0
-"""How often it is looked at where the primaries are."""
+"""The distribution of primaries is checked at this interval."""
 _CALM_LOOKS = 4
-"""With balancing, rows follow new groups at once. Nodes that join together should be there first: six form two
-separate groups of three, but four form two that overlap."""
+"""With balancing on, groups form only after the set of nodes has been stable for this many polls.
+
+Rows move to new groups at once, so nodes that join together should all be present first: six form two disjoint groups
+of three, but four form two that overlap.
+"""
 _OF_HOME = frozenset(
     {
         *("alert_webhook", "cluster_name", "replicas"),
@@ -41,9 +46,9 @@ _OF_HOME = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Home:
-    """The home cluster, as this node knows it now. settings: with their values.
+    """`Home` gives this node's current view of the metadata group.
 
-    is_spreading: whether restored groups are still to take the nodes that have none.
+    `is_spreading` returns whether restored groups have yet to be placed on the nodes without a group.
     """
 
     is_primary: Callable[[], bool]
@@ -53,35 +58,35 @@ class Home:
 
 
 class Upkeep:
-    """Of one node, until `close`. guests: it in the clusters of all groups."""
+    """`Upkeep` runs the maintenance thread until `close`. `guests` returns this node's clients of all groups."""
 
     def __init__(self, home: Home, records: GroupRecords, guests: Callable[[], Sequence[Guest]]) -> None:
         self._home = home
         self._records = records
         self._guests = guests
         self._settings: dict[str, dict[str, str]] = {}
-        """Those that a group has by now, by its id."""
+        """This maps each group's ID to the settings already propagated to it."""
         self._drained: dict[tuple[str, str], bool] = {}
-        """What a group was told last of a member, by its id and the member's name."""
+        """This maps a group's ID and a member's name to the drain state last sent to the group."""
         self._settled: dict[str, object] = {}
-        """The members of the home cluster, and the nodes of a group, for which it has no old members."""
+        """This maps a group's ID to the cluster members and group nodes for which it has no replaced member."""
         self._part_at_s = 0.0
         self._standings: object = None
-        """Of all groups, when it was last looked where the primaries are."""
+        """This is the member status of all groups when the primaries were last checked."""
         self._formed: object = None
-        """The nodes and the number of replicas for which there are groups by now."""
+        """Groups have already been formed for these nodes and this replica count."""
         self._calm: tuple[object, int] = None, 0
-        """The nodes at the last look, and at how many looks before they were the same."""
+        """This holds the nodes at the last poll, and the number of polls for which they were unchanged."""
         self._repeating = Repeating("groups' upkeep", self.look, _LOOK_S)
 
     def close(self) -> None:
-        """End it. Closing twice is fine."""
+        """Stop the maintenance thread. This is idempotent."""
         self._repeating.close()
 
     def look(self) -> None:
-        """Do what is to be done now."""
+        """Run one round of maintenance if this node is the primary."""
         if not self._home.is_primary():
-            self._settings.clear()  # Another node may change them meanwhile.
+            self._settings.clear()  # Another primary may change the settings meanwhile.
             self._drained.clear()
             return
         with suppress(Error):
@@ -90,12 +95,12 @@ class Upkeep:
             self._part_primaries()
         for guest in self._guests():
             self._share_drained(guest)
-            with suppress(Error):  # It is tried again.
+            with suppress(Error):  # The next round retries.
                 self._share_settings(guest)
                 self._release_replaced(guest)
 
     def _form_groups(self) -> None:
-        """Raises errors.Error."""
+        """Form new groups if the cluster has more active nodes than replicas. Raises errors.Error."""
         replicas = replicas_of(self._home.settings().get("replicas", ALL_NODES))
         zones = {one.name: one.zone for one in self._home.members() if one.state is MemberState.ACTIVE}
         if replicas is None or len(zones) <= replicas or self._formed == (zones, replicas):
@@ -109,9 +114,10 @@ class Upkeep:
         self._formed = zones, replicas
 
     def _part_primaries(self) -> None:
-        """Move one primary from a node that has several to one that has fewer. Raises errors.Error.
+        """Move one primary from a node that has several to a node that has fewer. Raises errors.Error.
 
-        Only if nothing has changed since the last look: during a restart or a rejoin, it would move again soon.
+        Nothing moves if any status has changed since the last check: during a restart or rejoin, it would soon move
+        again.
         """
         if time.monotonic() < self._part_at_s:
             return
@@ -131,20 +137,20 @@ class Upkeep:
                 return
 
     def _share_drained(self, guest: Guest) -> None:
-        """What cannot be told now, as to a member that is still to join, is the next time."""
+        """Propagate drain states to a group. Failures, as for a member yet to join, are retried next round."""
         members = [one for one in self._home.members() if one.name in guest.group.nodes]
         has_active = any(one.state is MemberState.ACTIVE for one in members)
         for one in members:
             name = member_name(one.name, one.number)
             is_drained = has_active and one.state is MemberState.DRAINING
             if self._drained.get((guest.group.id, name)) != is_drained:
-                self._drained.pop((guest.group.id, name), None)  # What fails may have had an effect.
+                self._drained.pop((guest.group.id, name), None)  # A failed call may still take effect.
                 with suppress(Error):
                     guest.execute(f"{'DRAIN' if is_drained else 'RESUME'} NODE {quote_identifier(name)}")
                     self._drained[guest.group.id, name] = is_drained
 
     def _share_settings(self, guest: Guest) -> None:
-        """Raises errors.Error."""
+        """Propagate changed cluster settings to a group. Raises errors.Error."""
         known = self._settings.setdefault(guest.group.id, {})
         changed = {
             name: value
@@ -156,13 +162,13 @@ class Upkeep:
             try:
                 guest.execute(f"SET CLUSTER {name} = {quote_string(value)}")
                 known[name] = value
-            except Error as error:  # One may need another one first.
+            except Error as error:  # A setting may depend on another being set first.
                 failure = error
         if failure is not None:
             raise failure
 
     def _release_replaced(self, guest: Guest) -> None:
-        """Raises errors.Error."""
+        """Remove a group's members whose replacements of the same name are live. Raises errors.Error."""
         members, group = self._home.members(), guest.group
         state = [(one.name, one.number) for one in members], group.nodes
         if self._settled.get(group.id) == state:

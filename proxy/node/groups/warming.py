@@ -1,7 +1,7 @@
-"""Has the process of a group do once what it will have to do as a primary, before anybody waits for it.
+"""This module warms up the code paths that a group's process will need as a primary.
 
-Its first client may come in a failover, and would wait for all this longer than for the election. Nothing that the
-group keeps is touched.
+The first client may arrive during a failover, and would wait longer for this initialization than for the election. The
+group's data is not touched.
 """
 
 from __future__ import annotations
@@ -19,7 +19,10 @@ _REHEARSAL = (
 
 
 def warm_up(database: Database, *, allows_files: bool) -> None:
-    """database: the group's. allows_files: whether its server will let SQL use files. Raises errors.Error."""
+    """Warm up the process that serves a group's `database`. Raises errors.Error.
+
+    `allows_files` says whether its server will let SQL access files.
+    """
     if not allows_files:
         database.gateway.access.keep_files_out()
     native_names()

@@ -1,8 +1,8 @@
-"""Connections between nodes, from the address to the end of the handshake, from both sides.
+"""This module dials and accepts connections between nodes, up to the end of the handshake.
 
-Promises: whoever comes out of here has proved that it belongs to the cluster, or joins it; all errors are ours and
-say what to do; a socket that comes to nothing is closed.
-Leaves to others: what the connection is used for (`wire.py`, `requests.py`), when to try again (`link.py`).
+The peer of a returned connection has proved that it belongs to the cluster or is joining it. Every failure closes the
+socket and raises an actionable duckraft error. `wire.py` and `requests.py` use the connections, and `link.py` decides
+when to retry.
 """
 
 from __future__ import annotations
@@ -24,19 +24,19 @@ from .identity import JOINING, Acquaintances, Credentials, NodeIdentity
 
 _KEEPALIVE_IDLE_S = 10
 _UNACKNOWLEDGED_MS = 10_000
-"""For messages: those who get them always read. Whoever reads answers may take longer."""
+"""This TCP timeout applies only to messages, whose receivers always read. A reader of responses may take longer."""
 
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """A connection that is up. hello: what the other node has said of itself."""
+    """`Connected` holds an established connection and the peer's greeting."""
 
     socket: socket.socket
     hello: Hello
 
 
 class Connector:
-    """Makes the connections of one node, in its event loop."""
+    """A `Connector` establishes one node's connections, on its event loop."""
 
     def __init__(self, me: NodeIdentity, credentials: Credentials) -> None:
         self.me = me
@@ -47,7 +47,7 @@ class Connector:
     async def dial(
         self, address: Address, purpose: Purpose, service: str, number: int | None, timeout_s: float
     ) -> Connected:
-        """Connect to another node. number: whose address it is, if that is known. Raises errors.Error."""
+        """Connect to another node. `number` is the node expected at `address`, if known. Raises errors.Error."""
 
         def check(hello: Hello) -> None:
             if number is not None and hello.identity.number != number:
@@ -56,7 +56,7 @@ class Connector:
                     sqlstate="28000",
                     hint="One of the two nodes has changed its address. Check the node addresses.",
                 )
-            if self.me.number != JOINING:  # Else it may meet nodes of several clusters.
+            if self.me.number != JOINING:  # A joining node may meet nodes of several clusters.
                 self.acquaintances.admit(hello.identity)
 
         try:
@@ -70,7 +70,7 @@ class Connector:
         except UnicodeError:
             raise unreachable(address, "invalid host name") from None
         except OSError as error:
-            # The event loop has a text of its own where the system's says more.
+            # The system's error text is more informative than the event loop's.
             number = error.errno or 0
             why = os.strerror(number) if number in errno.errorcode else error.strerror or str(error)
             raise unreachable(address, why) from None
@@ -78,7 +78,7 @@ class Connector:
     async def accept(
         self, sock: socket.socket, admit: Callable[[Hello], None], timeout_s: float
     ) -> Connected:
-        """Greet a node that has connected. admit: see `welcome`. Raises errors.Error."""
+        """Perform the handshake with a node that has connected. See `welcome` for `admit`. Raises errors.Error."""
 
         def check(hello: Hello) -> None:
             admit(hello)
@@ -96,7 +96,7 @@ class Connector:
             ) from None
 
     async def close(self) -> None:
-        """End what is encrypted."""
+        """Close all encrypted connections."""
         if self._encryption is not None:
             await self._encryption.close()
 
@@ -107,7 +107,7 @@ class Connector:
         purpose: Purpose | None = None,
         service: str = "",
     ) -> Connected:
-        """Encrypt if nodes do that, and shake hands. The dialer has a purpose."""
+        """Start TLS if it is configured, and perform the handshake. Only the dialer passes a `purpose`."""
         encrypted = None
         binding = b""
         try:
@@ -132,7 +132,7 @@ class Connector:
 
 
 async def _reach(address: Address) -> socket.socket:
-    """A connection to the first of the host's addresses that answers."""
+    """Connect to the first of the host's addresses that answers."""
     loop = asyncio.get_running_loop()
     failure = OSError("host name has no address")
     for family, kind, protocol, _, place in await loop.getaddrinfo(
@@ -160,7 +160,7 @@ def _tune(sock: socket.socket) -> None:
 
 
 def unreachable(address: Address, why: str) -> Error:
-    """The error for a node that could not be connected to."""
+    """Return the retryable error (08001) for a failed connection attempt."""
     return OperationalError(
         f"cannot reach the node at {address}: {why}",
         sqlstate="08001",

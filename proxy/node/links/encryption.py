@@ -1,9 +1,10 @@
-"""TLS below, a plain socket above: whoever uses the connection does not see that it is encrypted.
+"""This module wraps a TLS connection in a plain socket, so that encryption is transparent to its user.
 
-The event loop encrypts and decrypts between the network and one end of a local pair of sockets; the other end is used
-like a connection without TLS, by threads or by event loops.
-Promises: both nodes have shown certificates of the cluster's authority. Names in them are not looked at, since nodes
-move; the proof of the secret is bound to the certificates (`Encrypted.binding`).
+The event loop encrypts and decrypts between the network and one end of a local socket pair. Threads or event loops use
+the other end like an unencrypted connection.
+
+Both nodes must present certificates signed by the cluster's CA. Host names are not verified, since nodes move. The
+proof of the cluster secret is bound to the certificates (`Encrypted.binding`).
 """
 
 from __future__ import annotations
@@ -21,12 +22,15 @@ from ...tls import server_context
 from .identity import NodeTls
 
 _LOOKS, _LOOK_S = 100, 0.01
-"""How often to look whether all has ended, and how long to wait in between. The event loop may never tell of some."""
+"""`close` polls this many times, at this interval. The event loop may never report the end of some connections."""
 
 
 @dataclass(frozen=True, slots=True)
 class Encrypted:
-    """plain: what to use. binding: both certificates, the dialer's first. network: knows what went wrong with TLS."""
+    """`Encrypted` is a TLS connection that is used through the socket `plain`.
+
+    `binding` holds the fingerprints of both certificates, the dialer's first. `network` records any TLS failure.
+    """
 
     plain: socket.socket
     binding: bytes
@@ -34,7 +38,7 @@ class Encrypted:
 
 
 class Encryption:
-    """Raises OperationalError for files that cannot be used."""
+    """`Encryption` manages a node's TLS connections. Raises OperationalError for unusable PEM files."""
 
     def __init__(self, tls: NodeTls) -> None:
         self._acceptor = server_context(tls.certificate, tls.key, tls.authority)
@@ -48,7 +52,7 @@ class Encryption:
         self._open: set[End] = set()
 
     async def encrypt(self, sock: socket.socket, *, is_dialer: bool) -> Encrypted:
-        """Begin TLS on a connection, which belongs to the result from now on. Raises OperationalError."""
+        """Start TLS on `sock`, which the result then owns. Raises OperationalError."""
         loop = asyncio.get_running_loop()
         network = End(self._open)
         try:
@@ -58,7 +62,7 @@ class Encryption:
                 await loop.connect_accepted_socket(lambda: network, sock, ssl=self._acceptor)
             theirs = _fingerprint(network.certificate())
             plain = await self._bridge(network)
-        except OSError as error:  # ssl.SSLError is one.
+        except OSError as error:  # This includes ssl.SSLError.
             raise tls_failed(error) from None
         except BaseException:
             network.abort()
@@ -66,14 +70,14 @@ class Encryption:
         return Encrypted(plain, self._mine + theirs if is_dialer else theirs + self._mine, network)
 
     async def _bridge(self, network: End) -> socket.socket:
-        """A socket that has what comes from the network, and sends there."""
+        """Return a local socket whose data is relayed to and from `network`."""
         plain, inner = socket.socketpair()
         local = End(self._open, network)
         try:
             plain.setblocking(False)
             await asyncio.get_running_loop().create_unix_connection(lambda: local, sock=inner)
         except BaseException:
-            # Who is cancelled here may have made the connection already, and then nobody tells that it has ended.
+            # A canceled call may already have made the connection, whose end would then never be reported.
             self._open.discard(local)
             plain.close()
             inner.close()
@@ -88,7 +92,7 @@ class Encryption:
     async def close(self) -> None:
         """End all connections at once."""
         for _ in range(_LOOKS):
-            # Each time: a handshake may have ended meanwhile, though nobody waits for it any more.
+            # Abort in every round, because an abandoned handshake may have completed meanwhile.
             for end in list(self._open):
                 end.abort()
             await asyncio.sleep(0)
@@ -98,58 +102,59 @@ class Encryption:
 
 
 class End(asyncio.Protocol):
-    """One side of the bridge: what comes here leaves by the other, and no faster than that takes it.
+    """An `End` is one side of the bridge. It forwards received data to the other side, with backpressure.
 
-    open_: has all that are open. other: None for the side of the network, which begins and waits for the other.
+    `open_` is the set of all open ends. `other` is None for the network side, which starts first and waits for the
+    local side.
     """
 
     def __init__(self, open_: set[End], other: End | None = None) -> None:
         self.other = other
         self.failure: Exception | None = None
-        """What ended it."""
+        """This is the error that ended the connection, if any."""
         self._open = open_
         self._transport: asyncio.Transport | None = None
 
     @property
     def transport(self) -> asyncio.Transport:
-        """Only for ends that were made into connections."""
+        """Return the transport. The connection must already have been made."""
         invariant(self._transport is not None, "a bridge is used before it stands")
         return cast("asyncio.Transport", self._transport)
 
     def certificate(self) -> bytes:
-        """What the other node has shown, in DER."""
+        """Return the peer's certificate in DER format."""
         found = self.transport.get_extra_info("ssl_object").getpeercert(binary_form=True)
         return cast("bytes", found)
 
     def abort(self) -> None:
-        """End the connection, if there is one, whatever was not sent yet."""
+        """Abort the connection, if there is one, discarding unsent data."""
         if self._transport is not None:
             self._transport.abort()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        """The event loop has taken the socket."""
+        """Register the transport, and pause reading until the other side exists."""
         self._transport = cast("asyncio.Transport", transport)
         self._open.add(self)
         if self.other is None:
             self._transport.pause_reading()
 
     def data_received(self, data: bytes) -> None:
-        """Hand it on."""
+        """Forward the data to the other side."""
         if self.other is not None:
             self.other.transport.write(data)
 
     def pause_writing(self) -> None:
-        """This side takes no more for now."""
+        """Stop reading from the other side while this side's buffer is full."""
         if self.other is not None:
             self.other.transport.pause_reading()
 
     def resume_writing(self) -> None:
-        """It does again."""
+        """Resume reading from the other side."""
         if self.other is not None and not self.other.transport.is_closing():
             self.other.transport.resume_reading()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """The other side ends when it has sent what it has."""
+        """Close the other side once it has flushed its buffer."""
         self.failure = exc
         self._open.discard(self)
         if self.other is not None:
@@ -157,7 +162,7 @@ class End(asyncio.Protocol):
 
 
 def tls_failed(error: Exception) -> OperationalError:
-    """The error for a connection that could not be encrypted, or was ended by the other side's TLS."""
+    """Return the error for a TLS handshake that failed or that the peer rejected."""
     return OperationalError(
         f"TLS handshake between nodes failed: {error}",
         sqlstate="28000",

@@ -1,9 +1,10 @@
-"""Frames: the pieces in which everything between two nodes travels.
+"""This module encodes and decodes the frames that carry all traffic between nodes. It performs no I/O.
 
-Promises: no socket; a length is believed only within its limit, and nothing is allocated for one that is not; damaged
-bytes are noticed by a checksum; a message of any length goes in frames of `PIECE_BYTES`, and is whole or not at all.
-Raises OperationalError (08P01) for what no node sends: the connection must end then.
-Leaves to others: what the frames mean, and when they may come (`handshake.py`, `wire.py`, `requests.py`).
+Lengths are checked against their limits before anything is allocated, and a checksum detects corruption. A message is
+split into frames of `PIECE_BYTES`, and is delivered whole or not at all. Invalid input raises OperationalError (08P01),
+after which the connection must be closed.
+
+`handshake.py`, `wire.py` and `requests.py` define the meaning and order of frames.
 """
 
 from __future__ import annotations
@@ -19,34 +20,33 @@ from duckraft.engine.lazy import dataclass
 from .packing import Packer, unpack
 
 PIECE_BYTES = 1 << 18
-"""The longest body of a frame."""
+"""This is the maximum size of a frame's body."""
 MESSAGE_BYTES_MAX = 256 << 20
-"""The longest message."""
 
 _KEPT_BYTES = 32 << 20
-"""A longer place for messages is given back."""
+"""A reassembly buffer larger than this is freed after use."""
 _MORE, _PACKED = 1, 2
-"""Flags: the message goes on in the next frame; the body is compressed."""
+"""These flags mean that the message continues in the next frame, and that the body is compressed."""
 _HEADER = struct.Struct("<IBBHI")
 _CHECKED = struct.Struct("<IBBH")
-"""The header without the checksum."""
+"""This is the header without its checksum."""
 HEADER_BYTES = _HEADER.size
 
 
 class Kind(IntEnum):
-    """What a frame is. The numbers are part of the protocol."""
+    """`Kind` is the type of a frame. The numbers are part of the protocol."""
 
     HELLO = 1
     PROOF = 2
     ERROR = 3
-    """The error that ends the connection, or the answer to a request."""
+    """The frame carries an error that ends the connection or answers a request."""
     DATA = 4
-    """A message, or a piece of one."""
+    """The frame carries a message or a part of one."""
     END = 5
     """The answer to a request is complete."""
     PING = 6
     PONG = 7
-    """Brings back the body of a ping."""
+    """The frame echoes the body of a ping."""
 
 
 _KINDS = {int(kind): kind for kind in Kind}
@@ -54,7 +54,7 @@ _KINDS = {int(kind): kind for kind in Kind}
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """What stands before the body of a frame. channel: whom a message is for."""
+    """A `Header` precedes the body of each frame. `channel` selects the handler of a message."""
 
     body_bytes: int
     kind: Kind
@@ -64,7 +64,7 @@ class Header:
 
     @classmethod
     def parse(cls, data: bytes | memoryview, limit: int = PIECE_BYTES) -> Header:
-        """Read `HEADER_BYTES`. limit: for the length of the body."""
+        """Parse a header of `HEADER_BYTES`, rejecting a body length above `limit`."""
         body_bytes, kind, channel, flags, checksum = _HEADER.unpack(data)
         if body_bytes > limit:
             raise violation(f"frame of {body_bytes} bytes exceeds the limit of {limit}")
@@ -73,7 +73,7 @@ class Header:
         return cls(body_bytes, _KINDS[kind], channel, flags, checksum)
 
     def check(self, body: bytes | memoryview) -> None:
-        """See whether this is the body that was sent."""
+        """Verify the checksum of the header and `body`. Raises OperationalError (08P01)."""
         if (
             _checksum(_CHECKED.pack(self.body_bytes, self.kind, self.channel, self.flags), body)
             != self.checksum
@@ -82,13 +82,13 @@ class Header:
 
 
 def frame(kind: Kind, body: bytes | memoryview = b"", channel: int = 0, flags: int = 0) -> bytes:
-    """The bytes of one frame."""
+    """Encode one frame."""
     checked = _CHECKED.pack(len(body), kind, channel, flags)
     return b"".join((checked, _checksum(checked, body).to_bytes(4, "little"), body))
 
 
 def message_frames(payload: bytes, channel: int = 0, packer: Packer | None = None) -> Iterator[bytes]:
-    """The frames of a message, made as they are asked for. packer: compresses them where that pays."""
+    """Yield the frames of a message lazily. `packer` compresses them where that pays off."""
     if len(payload) <= PIECE_BYTES:
         yield _piece(payload, channel, 0, packer)
         return
@@ -106,19 +106,19 @@ def _piece(body: bytes | memoryview, channel: int, flags: int, packer: Packer | 
 
 
 class Assembler:
-    """Makes messages of the DATA frames of a connection, on which they come one after the other.
+    """An `Assembler` reassembles messages from the consecutive DATA frames of one connection.
 
-    Pieces go to one place that stays: fresh memory for each of them takes longer than all else.
+    It reuses one buffer, because allocating memory for each piece would dominate the cost.
     """
 
     def __init__(self, limit: int = MESSAGE_BYTES_MAX) -> None:
         self._limit = limit
         self._buffer = bytearray()
         self._bytes = 0
-        """So much of the buffer is filled."""
+        """This many bytes of the buffer are filled."""
 
     def add(self, header: Header, body: bytes | memoryview) -> bytes | None:
-        """The message that is complete with this frame, if one is."""
+        """Add a frame, and return the message that it completes, or None if more frames follow."""
         if header.flags & _PACKED:
             body = unpack(body, PIECE_BYTES)
         if not self._bytes and not header.flags & _MORE:
@@ -141,7 +141,7 @@ class Assembler:
 
 
 class FrameReader:
-    """Finds the frames in a stream of bytes: receive into `space`, then tell `received` how many came."""
+    """A `FrameReader` splits a byte stream into frames. Receive into `space`, then pass the count to `received`."""
 
     def __init__(self) -> None:
         self._buffer = bytearray(2 * (PIECE_BYTES + HEADER_BYTES))
@@ -150,11 +150,11 @@ class FrameReader:
 
     @property
     def space(self) -> memoryview:
-        """Where the next bytes go; never empty."""
+        """Return the free part of the buffer, which is never empty."""
         return self._view[self._end :]
 
     def received(self, count: int) -> Iterator[tuple[Header, memoryview]]:
-        """The frames that are complete now. Their bodies are good until the next one is asked for."""
+        """Yield the frames completed by `count` new bytes. Each body is valid until the next frame is requested."""
         self._end += count
         while self._end - self._begin >= HEADER_BYTES:
             at = self._begin + HEADER_BYTES
@@ -168,7 +168,7 @@ class FrameReader:
         self._make_space()
 
     def _make_space(self) -> None:
-        """What is left of the last frame goes to the front, if the rest of it might not fit behind it."""
+        """Move a partial frame to the front of the buffer if its remainder might not fit after it."""
         if self._begin == self._end:
             self._begin = self._end = 0
         elif len(self._buffer) - self._begin < PIECE_BYTES + HEADER_BYTES:
@@ -182,5 +182,5 @@ def _checksum(checked: bytes, body: bytes | memoryview) -> int:
 
 
 def violation(what: str) -> OperationalError:
-    """The error for bytes that no node sends."""
+    """Return the error (08P01) for a protocol violation by the peer."""
     return OperationalError(f"protocol violation by the peer: {what}", sqlstate="08P01")

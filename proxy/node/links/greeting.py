@@ -1,8 +1,7 @@
-"""The handshake of two nodes over a socket that the event loop drives, and errors as frames.
+"""This module runs the node handshake over an asynchronous socket, and encodes errors as frames.
 
-Promises: reads no byte beyond the handshake, so that the socket can be given to whoever it is for; who is refused is
-told why.
-Leaves to others: what is said (`handshake.py`), how long it may take (`links.py`).
+It reads no byte beyond the handshake, so the socket can be handed on. A rejected peer is sent the reason.
+`handshake.py` defines the messages, and `links.py` sets the timeouts.
 """
 
 from __future__ import annotations
@@ -20,11 +19,11 @@ from .frames import HEADER_BYTES, Header, Kind, frame, violation
 from .handshake import GREETING_BYTES_MAX, Handshake, Hello
 
 _MESSAGE_MAX = 1000
-"""Characters of an error's message that are told if all of it would be too long."""
+"""If an error does not fit in a frame, its message is truncated to this many characters."""
 
 
 async def introduce(sock: socket.socket, handshake: Handshake) -> Hello:
-    """Greet as the one who has dialed; who the other is. Raises errors.Error, OSError."""
+    """Perform the dialer's side of the handshake, and return the peer's greeting. Raises errors.Error, OSError."""
     loop = asyncio.get_running_loop()
     await loop.sock_sendall(sock, frame(Kind.HELLO, handshake.hello()))
     hello = handshake.hear(await _read(sock, Kind.HELLO))
@@ -34,9 +33,9 @@ async def introduce(sock: socket.socket, handshake: Handshake) -> Hello:
 
 
 async def welcome(sock: socket.socket, handshake: Handshake, admit: Callable[[Hello], None]) -> Hello:
-    """Greet as the one who was dialed; who the other is. Raises errors.Error, OSError.
+    """Perform the acceptor's side of the handshake, and return the peer's greeting. Raises errors.Error, OSError.
 
-    admit: raises errors.Error for somebody who has the secret and is not welcome all the same.
+    `admit` raises errors.Error to reject a peer even though it knows the secret.
     """
     loop = asyncio.get_running_loop()
     try:
@@ -52,7 +51,7 @@ async def welcome(sock: socket.socket, handshake: Handshake, admit: Callable[[He
 
 
 def error_frame(error: Error, limit: int) -> bytes:
-    """An error for the other side. limit: for the body."""
+    """Encode an error as a frame, shortening it if the body would exceed `limit` bytes."""
     body = replies.error(None, error)
     if len(body) > limit:
         short = type(error)(error.message[:_MESSAGE_MAX], sqlstate=error.sqlstate, retryable=error.retryable)
@@ -62,7 +61,7 @@ def error_frame(error: Error, limit: int) -> bytes:
 
 
 def told_error(body: bytes) -> Error:
-    """The error that a frame tells."""
+    """Decode the body of an ERROR frame."""
     try:
         return error_of(json.loads(body)["error"])
     except (ValueError, TypeError, KeyError, AttributeError, RecursionError):
@@ -70,7 +69,7 @@ def told_error(body: bytes) -> Error:
 
 
 async def _read(sock: socket.socket, kind: Kind) -> bytes:
-    """The body of the next frame, which must be of this kind."""
+    """Read the next frame, which must be of the given kind, and return its body."""
     begin = await _read_exactly(sock, HEADER_BYTES)
     if begin[:2] == b"\x16\x03":
         raise OperationalError(

@@ -1,15 +1,15 @@
-"""How two nodes greet: each tells who it is, and proves that it knows the secret of the cluster.
+"""This module defines the handshake, in which two nodes identify themselves and prove the cluster secret.
 
     dialer    HELLO  →               identity, purpose, versions, a nonce
               ←  HELLO   acceptor    the same
               PROOF  →               HMAC-SHA-256 of both greetings as they were sent
               ←  PROOF               the same for the other direction: the connection is up
 
-Promises: no socket, no clock; nothing secret is sent, and a proof is good for one connection only. Over TLS it covers
-both certificates, so that it does not pass through anybody in the middle. Whatever does not fit is an
-OperationalError that says what to do.
-Leaves to others: how the frames travel and how long that may take (`greeting.py`), names that are taken
-(`identity.py`).
+The module uses no socket or clock. Nothing secret is sent, and a proof is valid for one connection only. Over TLS the
+proof covers both certificates, so a man in the middle cannot relay it. Any mismatch raises an actionable
+OperationalError.
+
+`greeting.py` transports the frames, and `identity.py` detects name conflicts.
 """
 
 from __future__ import annotations
@@ -29,29 +29,29 @@ from .frames import violation
 from .identity import JOINING, NodeIdentity
 
 OLDEST, NEWEST = 1, 1
-"""The versions of the protocol that this program speaks."""
+"""This program supports this range of protocol versions."""
 GREETING_BYTES_MAX = 4096
-"""Of a frame of somebody who has proved nothing yet."""
+"""This limits the size of a frame from an unauthenticated peer."""
 ITSELF = "55006"
-"""The SQLSTATE for a node that meets itself, or a copy."""
+"""This SQLSTATE reports that a node has connected to itself or to a copy of itself."""
 _NONCE_BYTES = 32
 _TEXT_MAX = 200
 
 
 class Purpose(StrEnum):
-    """What a connection is for."""
+    """A `Purpose` says what a connection is used for."""
 
     MESSAGES = "messages"
-    """Short messages, and pings."""
+    """The connection carries short messages and pings."""
     BULK = "bulk"
-    """Long messages, so that no short one waits behind them."""
+    """The connection carries long messages, so that they do not delay short ones."""
     REQUEST = "request"
     SOCKET = "socket"
 
 
 @dataclass(frozen=True, slots=True)
 class Hello:
-    """What a node says of itself. service: which request or socket, by its name. program: its version."""
+    """A `Hello` is a node's greeting. `service` names the requested service; `program` is the duckraft version."""
 
     identity: NodeIdentity
     purpose: Purpose
@@ -62,7 +62,7 @@ class Hello:
 
     @classmethod
     def parse(cls, data: bytes) -> Hello:
-        """Read a greeting. Unknown keys are those of newer versions."""
+        """Parse a greeting, ignoring unknown keys, which come from newer versions."""
         try:
             told = json.loads(data)
             return cls(
@@ -80,7 +80,7 @@ class Hello:
 
 
 class Handshake:
-    """One side of it. binding: what both sides see of the TLS channel, empty without TLS."""
+    """A `Handshake` is one side's state. `binding` is the TLS channel binding, or empty without TLS."""
 
     def __init__(
         self,
@@ -90,7 +90,7 @@ class Handshake:
         service: str = "",
         binding: bytes = b"",
     ) -> None:
-        """purpose, service: of the dialer; the acceptor repeats what it hears."""
+        """Only the dialer passes `purpose` and `service`; the acceptor echoes the values it receives."""
         self._me = me
         self._secret = secret
         self._is_dialer = purpose is not None
@@ -101,7 +101,7 @@ class Handshake:
         self._heard = b""
 
     def hello(self) -> bytes:
-        """The body of this side's greeting. The acceptor must have heard the other's before."""
+        """Return the body of this side's greeting. The acceptor must first have received the peer's."""
         me = self._me
         told = {
             "oldest": OLDEST,
@@ -119,7 +119,7 @@ class Handshake:
         return self._said
 
     def hear(self, data: bytes) -> Hello:
-        """Take the other's greeting. What it says is not proved yet."""
+        """Parse and validate the peer's greeting, which is not yet authenticated."""
         hello = Hello.parse(data)
         self._heard = data
         if hello.newest < OLDEST or hello.oldest > NEWEST:
@@ -136,11 +136,11 @@ class Handshake:
         return hello
 
     def proof(self) -> bytes:
-        """The body of this side's proof."""
+        """Return the body of this side's proof."""
         return self._proof_of(is_dialer=self._is_dialer)
 
     def check(self, proof: bytes) -> None:
-        """See whether the other knows the secret. Raises OperationalError (28P01)."""
+        """Verify that the peer knows the secret. Raises OperationalError (28P01)."""
         if not hmac.compare_digest(proof, self._proof_of(is_dialer=not self._is_dialer)):
             between = (
                 " If they have it, something between the nodes may be intercepting TLS."

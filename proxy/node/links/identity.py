@@ -1,6 +1,6 @@
-"""Who a node is, what it proves that by, and which nodes another one knows.
+"""This module defines a node's identity and credentials, and the registry of its authenticated peers.
 
-Leaves to others: the proof itself (`handshake.py`), who belongs to the cluster (`engine/consensus/coordination`).
+`handshake.py` authenticates peers, and `engine/consensus/coordination` tracks cluster membership.
 """
 
 from __future__ import annotations
@@ -13,15 +13,16 @@ from duckraft.engine.lazy import dataclass
 
 SECRET_BYTES_MIN = 16
 JOINING = 0
-"""The number of a node that has none yet."""
+"""A node uses this number until the cluster assigns it one."""
 
 
 @dataclass(frozen=True, slots=True)
 class NodeIdentity:
-    """A node as it presents itself.
+    """A `NodeIdentity` identifies a node to its peers.
 
-    cluster: its id, empty while the node joins one. number: as in Raft, from 1; 0 while it joins. name: for people.
-    id: of its data directory, so that an empty directory never passes for the one that was lost.
+    `cluster` is the cluster's ID, and `number` is the node's Raft ID, starting at 1. They are empty and 0 while the
+    node joins. `name` is for display. `id` identifies the data directory, so that an empty directory never passes for
+    one that was lost.
     """
 
     cluster: str
@@ -35,7 +36,7 @@ class NodeIdentity:
 
 @dataclass(frozen=True, slots=True)
 class NodeTls:
-    """PEM files. certificate, key: of this node, the key unencrypted. authority: has signed those of all nodes."""
+    """`NodeTls` names the PEM files of this node's certificate, its unencrypted key, and the cluster's CA."""
 
     certificate: Path
     key: Path
@@ -44,9 +45,10 @@ class NodeTls:
 
 @dataclass(frozen=True, slots=True)
 class Credentials:
-    """secret: the same on all nodes, and random. tls: to encrypt with; None for not at all, on all nodes alike.
+    """`Credentials` hold the random secret that all nodes share, and this node's TLS files.
 
-    Raises ProgrammingError (22023) for a secret that is too short: who listens could find it by trying.
+    A `tls` of None disables encryption, and all nodes must agree on that. Raises ProgrammingError (22023) for a short
+    secret, which an eavesdropper could find by brute force.
     """
 
     secret: bytes = field(repr=False)
@@ -63,7 +65,7 @@ class Credentials:
 
 
 class Acquaintances:
-    """The nodes that have proved who they are, so that no other one takes the number or the name of one of them."""
+    """`Acquaintances` remembers authenticated nodes, so that no other node can take their numbers or names."""
 
     def __init__(self, me: NodeIdentity) -> None:
         self._known: dict[int, NodeIdentity] = {me.number: me} if me.number else {}
@@ -82,12 +84,12 @@ class Acquaintances:
             self._known[node.number] = node
 
     def name_of(self, number: int) -> str | None:
-        """The name of a node that is remembered."""
+        """Return the name of a node, or None if it is unknown."""
         known = self._known.get(number)
         return None if known is None else known.name
 
     def forget(self, number: int) -> None:
-        """The node has left the cluster: its name may be another's now, also if it connects once more."""
+        """Forget a node that has left the cluster. Its name stays free for reuse even if it connects again."""
         self._gone.add(number)
         self._known.pop(number, None)
 

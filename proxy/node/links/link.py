@@ -1,10 +1,10 @@
-"""The way to one other node: two connections, made again whenever they are lost.
+"""This module maintains the two outgoing connections to a peer: one for short messages and one for long ones.
 
-Each node dials all others and sends on what it has dialed, so that nobody has to agree on who dials whom. Short
-messages and long ones have a connection each.
-Promises: after a loss the next attempt is at once, then twice as long after each that fails, `RETRY_S` at most, and
-at once again when the other node is heard from or has moved; what goes wrong is logged once, not at each attempt.
-Leaves to others: where nodes are, and when one counts as silent (`links.py`).
+Each node dials all others and sends only on the connections it has dialed, so nodes need not agree on who dials whom.
+
+A lost connection is retried at once, and then with exponential backoff up to `RETRY_S`. The wait ends early when the
+peer is heard from or changes its address. A failure is logged once, not at each attempt. `links.py` tracks addresses
+and detects silent peers.
 """
 
 from __future__ import annotations
@@ -30,9 +30,10 @@ log = logging.getLogger("duckraft.node")
 
 
 class Link:
-    """Sends to one node. waiting_bytes_max: of messages that wait on each of the two connections.
+    """A `Link` sends messages to one peer.
 
-    describe: gives what the logs call the other node. on_loss: called when `failure` changes to a reason.
+    `waiting_bytes_max` limits the send queue of each connection. `describe` returns the peer's name for logs. `on_loss`
+    is called when `failure` changes to a new reason.
     """
 
     def __init__(
@@ -49,7 +50,7 @@ class Link:
         self.number = number
         self.address = address
         self.failure: str | None = None
-        """Why there is no connection; None if there is one, or was no attempt."""
+        """This says why the link is down. It is None while connected and before the first attempt."""
         self._describe = describe
         self._on_loss = on_loss
         self._contact = contact
@@ -62,39 +63,39 @@ class Link:
 
     @property
     def is_connected(self) -> bool:
-        """Whether messages can go now."""
+        """Return whether messages can be sent now."""
         return self._short is not None
 
     def send(self, channel: int, payload: bytes, *, in_order: bool) -> None:
-        """Have a message arrive, or not. Any thread may call it. in_order: behind the long ones, though it be short."""
+        """Send a message on a best-effort basis, from any thread. `in_order` queues a short one after long ones."""
         wire = self._bulk if in_order or len(payload) > SHORT_BYTES else self._short
         if wire is None or not wire.send(channel, payload):
             self._contact.dropped += 1
 
     def ping(self) -> None:
-        """Ask whether the node is there, if there is a connection."""
+        """Ping the peer if the link is connected."""
         if self._short is not None:
             self._short.ping()
 
     def move(self, address: Address) -> None:
-        """The node is somewhere else now."""
+        """Reconnect to `address` if the peer's address has changed."""
         if address != self.address:
             self.address = address
             self.cut("the node address changed")
             self.hurry()
 
     def hurry(self) -> None:
-        """The node is there: connect now if that is still to be done."""
+        """End any reconnection backoff, because the peer is known to be up."""
         self._hurry.set()
 
     def cut(self, reason: str) -> None:
-        """Give the connections up; new ones are made."""
+        """Close both connections, which makes the link reconnect."""
         for wire in (self._short, self._bulk):
             if wire is not None:
                 wire.close(reason)
 
     async def keep(self) -> None:
-        """Connect, again and again, until this is cancelled."""
+        """Keep the link connected until this task is canceled."""
         pause_s = _FIRST_RETRY_S
         while True:
             self._hurry.clear()
@@ -135,4 +136,4 @@ class Link:
 
 
 def _ignore(_channel: int, _payload: bytes) -> None:
-    """Messages come on the connections that the others have dialed."""
+    """Discard a message. Messages only arrive on connections that peers have dialed."""

@@ -1,17 +1,18 @@
-"""The connections of one node to the others of its cluster.
+"""This module manages a node's connections to the other nodes of its cluster.
 
     links = Links(NodeIdentity(cluster, 1, "n1", directory_id), Credentials(secret))
-    links.on_message(1, handler)                  # before others can send
+    links.on_message(1, handler)                  # before peers can send
     links.serve("join", handler, joining=True)
     links.listen(Address("127.0.0.1", 7000))
-    links.learn(2, "127.0.0.1:7001")              # there is a link to node 2 now, whenever that is possible
-    links.send(2, 1, b"…")                        # arrives, or not
-    links.ask(2, "checksums", b"…", timeout_s=5)  # the pieces of the answer, or the error that node 2 has raised
+    links.learn(2, "127.0.0.1:7001")              # maintains a link to node 2 from now on
+    links.send(2, 1, b"…")                        # best effort
+    links.ask(2, "checksums", b"…", timeout_s=5)  # yields the response, or raises node 2's error
 
-An event loop in a thread of its own dials, greets, pings and reads messages; workers answer requests.
-Promises: any thread may call the methods, except that those which wait are not for message handlers; a stranger harms
-nothing; memory is bounded, whatever others do; when a node is silent for `silence_s`, all connections with it end.
-Leaves to others: who belongs to the cluster, what messages and requests mean.
+An event loop in its own thread dials, performs handshakes, pings and reads messages. Worker threads answer requests.
+
+All methods are thread-safe, but message handlers must not call the blocking ones. An unauthenticated peer can do no
+harm, and memory is bounded whatever peers send. When a node is silent for `silence_s`, all its connections are closed.
+Cluster membership and the meaning of messages and requests are up to the caller.
 """
 
 from __future__ import annotations
@@ -47,28 +48,30 @@ from .wire import Contact, Wire
 
 T = TypeVar("T")
 MessageHandler = Callable[[int, bytes], object]
-"""Gets the sender's number and the payload, in the event loop: it must be quick, and may call `send`."""
+"""A handler gets the sender's number and the payload on the event loop. It must be quick, and may call `send`."""
 
 SILENCE_S = 3.0
 WAITING_BYTES_MAX = 128 << 20
 CONNECT_S = 5.0
-"""Whoever has not answered a dialer for so long is gone, however long an answer may take."""
+"""A peer that does not accept a connection within this time is unreachable, whatever the request's timeout."""
 _HANDSHAKE_TIMEOUT_S = 5.0
 _TICK, _QUIET = 1 / 10, 1 / 5
-"""As parts of `silence_s`: how often it is looked who says nothing, and after how long that one is pinged. Members
-report more often than that (`reports.py`)."""
+"""These fractions of `silence_s` are the polling interval, and the silence after which a peer is pinged.
+
+Members send status reports more often than that (`reports.py`).
+"""
 _ASLEEP = 1 / 3
-"""Who has not looked for this part of the time was not running itself, and cannot say that others are silent."""
+"""If ticks are this fraction of `silence_s` apart, this process was stalled and cannot judge its peers' silence."""
 
 log = logging.getLogger("duckraft.node")
 
 
 @dataclass(eq=False, slots=True)
 class _Neighbour:
-    """All that connects this node with another one.
+    """A `_Neighbour` holds all connections to one peer.
 
-    link: to send by, if its address is known. keeping: what keeps the link. accepted: connections on which it sends.
-    sockets: of requests and other protocols.
+    `link` is the outgoing link, if the peer's address is known, and `keeping` is the task that maintains it. `accepted`
+    holds the incoming message connections, and `sockets` those of requests and other protocols.
     """
 
     contact: Contact = field(default_factory=Contact)
@@ -90,9 +93,9 @@ class _Neighbour:
 
 @dataclass(frozen=True, slots=True)
 class LinkState:
-    """How things stand with another node.
+    """A `LinkState` is the status of the link to one peer.
 
-    failure: why messages cannot go to it; None if they can. dropped: messages that could not.
+    `failure` says why messages cannot be sent, or is None. `dropped` counts the messages that could not be sent.
     """
 
     number: int
@@ -103,11 +106,11 @@ class LinkState:
 
 
 class Links:
-    """Takes part from the moment it is made, until `close`.
+    """`Links` is a node's network endpoint. Its event loop runs from construction until `close`.
 
-    waiting_bytes_max: of messages to one node that wait for the network; more are dropped, but a single one never is.
-    cluster: what the logs call that of the others, where this node is a guest. shown: makes of the name by which a
-    node greets the one that people know. on_loss: called in the event loop when a link fails.
+    `waiting_bytes_max` limits the send queue to each peer. Further messages are dropped, but a single message always
+    fits. `cluster` names the peers' cluster in logs if this node is not a member of it. `shown` converts the name in a
+    peer's greeting to a display name. `on_loss` is called on the event loop when a link fails.
     """
 
     def __init__(
@@ -133,7 +136,7 @@ class Links:
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed = False
         self._lock = threading.Lock()
-        """Held while something is given to the event loop or that ends, so that nobody waits for an answer in vain."""
+        """This lock orders submissions to the event loop with its shutdown, so that no caller waits forever."""
         self._awake_at = self._ticked_at = time.monotonic()
         self._loop = uvloop.new_event_loop()
         self._is_watching = True
@@ -142,11 +145,11 @@ class Links:
 
     @property
     def me(self) -> NodeIdentity:
-        """This node."""
+        """Return this node's identity."""
         return self._connector.me
 
     def adopt(self, me: NodeIdentity) -> None:
-        """This node has joined: from now on it is this one."""
+        """Take on the identity that this node was assigned when it joined."""
 
         async def adopt() -> None:
             invariant(self.me.number == JOINING, "a node joins once")
@@ -156,12 +159,12 @@ class Links:
         self._wait_for(adopt())
 
     def outside(self) -> Links:
-        """Others of this node, which belong to no cluster: they can ask nodes of any what those who join may ask."""
+        """Return new `Links` without a cluster, which can send any cluster the requests open to joining nodes."""
         me = replace(self.me, cluster="", number=JOINING, name=f"{self.me.name} of another cluster")
         return Links(me, self._credentials)
 
     def listen(self, address: Address) -> Address:
-        """Take connections of other nodes. Port 0: any that is free. Raises OperationalError."""
+        """Listen for peers and return the bound address. Port 0 picks a free port. Raises OperationalError."""
 
         async def listen() -> Address:
             listener = Listener(address, self._greet)
@@ -173,7 +176,7 @@ class Links:
     # Messages.
 
     def learn(self, number: int, address: str) -> None:
-        """A node is at HOST:PORT, from now on. Raises ProgrammingError for what is no address."""
+        """Set a node's HOST:PORT address and maintain a link to it. Raises ProgrammingError if it is malformed."""
         place = Address.parse(address)
 
         async def learn() -> None:
@@ -193,7 +196,7 @@ class Links:
         self._wait_for(learn())
 
     def forget(self, number: int) -> None:
-        """A node has left the cluster."""
+        """Disconnect and forget a node that has left the cluster."""
 
         async def forget() -> None:
             self._connector.acquaintances.forget(number)
@@ -206,27 +209,27 @@ class Links:
         self._wait_for(forget())
 
     def on_message(self, channel: int, handler: MessageHandler) -> None:
-        """Have a handler called for each message on a channel, 0 to 255. Others are dropped."""
+        """Register the handler of a channel (0 to 255). Messages on channels without a handler are dropped."""
         self._handlers[channel] = handler
 
     def send(self, to: int, channel: int, payload: bytes, *, in_order: bool = False) -> None:
-        """Have a message arrive, or not; neither blocks nor raises. Messages may overtake each other.
+        """Send a message on a best-effort basis, without blocking or raising.
 
-        in_order: it overtakes no other such message, nor a long one, and waits for them.
+        Messages may be reordered. With `in_order`, the message overtakes neither long messages nor other ordered ones.
         """
         node = self._neighbours.get(to)
         if node is not None and node.link is not None:
             node.link.send(channel, payload, in_order=in_order)
 
     def last_heard_s(self, number: int) -> float | None:
-        """When anything came from a node, by `time.monotonic`; None if nothing ever did. Quiet ones are pinged."""
+        """Return the `time.monotonic` of the last data from a node, or None if none came. Quiet nodes are pinged."""
         node = self._neighbours.get(number)
         if node is not None and not self._is_watching and node.link is not None and node.link.is_connected:
             return time.monotonic()
         return None if node is None else node.contact.heard_at
 
     def watch(self, is_watching: bool) -> None:
-        """Whether to ping quiet nodes, as at first. While not, a node counts as heard as long as it is connected."""
+        """Enable (the default) or disable pinging. While it is disabled, any connected node counts as live."""
         with self._lock:
             if self._closed or is_watching == self._is_watching:
                 return
@@ -236,12 +239,12 @@ class Links:
             self._loop.call_soon_threadsafe(self._tick)
 
     def is_lost(self, number: int) -> bool:
-        """Whether the connection to a node has ended or was refused, and there is no new one."""
+        """Return whether the connection to a node was lost or refused and has not been reestablished."""
         node = self._neighbours.get(number)
         return node is not None and node.link is not None and node.link.failure is not None
 
     def describe(self, number: int) -> str:
-        """A node for the log: by its name, or by its address until it has greeted."""
+        """Describe a node for logs: by its name, or by its address before the first handshake."""
         node, name = self._neighbours.get(number), self._connector.acquaintances.name_of(number)
         if name is not None:
             text = f"node {self.shown(name)}"
@@ -252,41 +255,41 @@ class Links:
         return f"{text} of {self._cluster}" if self._cluster else text
 
     def states(self) -> list[LinkState]:
-        """How things stand with each node whose address is known, by number."""
+        """Return the link status of each node whose address is known, ordered by node number."""
         nodes = sorted(self._neighbours.copy().items())
         return [_state(node.link, node.contact) for _, node in nodes if node.link is not None]
 
     # Requests, and sockets for other protocols.
 
     def serve(self, name: str, handler: RequestHandler, *, joining: bool = False) -> None:
-        """Answer requests. joining: those of nodes that have no number yet, too."""
+        """Register a request handler. With `joining`, it also serves nodes that have no number yet."""
         self._services.serve(name, handler, joining=joining)
 
     def ask(self, to: int | str, name: str, request: bytes, timeout_s: float) -> requests.Answer:
-        """Ask a node by its number or its address. timeout_s: for each piece of the answer, and for connecting, as long
-        as the node is silent.
+        """Send a request to a node, given by number or address, and return its streamed response.
 
-        Raises the error that the other node has raised; OperationalError 08001 if it cannot be reached (retryable),
-        08006 if it was lost on the way.
+        `timeout_s` limits the wait for each piece of the response, and the node's silence while connecting. Raises the
+        peer's error, or OperationalError: 08001 (retryable) if the peer is unreachable, and 08006 if the connection is
+        lost.
         """
         sock = self._open(to, Purpose.REQUEST, name, min(timeout_s, CONNECT_S))
         return requests.ask(sock, request, timeout_s)
 
     def serve_sockets(self, name: str, handler: SocketHandler) -> None:
-        """Give sockets that others open by this name to a handler."""
+        """Register the handler of sockets that peers open under `name`."""
         self._services.serve_sockets(name, handler)
 
     def open_socket(self, to: int | str, name: str, argument: bytes, timeout_s: float) -> socket.socket:
-        """A blocking socket to what the other node serves by this name. Raises errors.Error, as `ask` does.
+        """Open a blocking socket to a peer's service `name`. Raises errors.Error, as `ask` does.
 
-        It is shut down when the other node falls silent, and when this object is closed.
+        The socket is shut down when the peer falls silent or this object is closed.
         """
         sock = self._open(to, Purpose.SOCKET, name, timeout_s)
         requests.introduce(sock, argument, timeout_s)
         return sock
 
     def close(self) -> None:
-        """End all connections, and wait for the requests that are being answered. Closing twice is fine."""
+        """Close all connections and wait for running request handlers. This is idempotent."""
         with self._lock:
             if self._closed:
                 return
@@ -304,7 +307,7 @@ class Links:
         self.close()
 
     def _open(self, to: int | str, purpose: Purpose, name: str, timeout_s: float) -> socket.socket:
-        """A connection for a request or another protocol."""
+        """Open a connection for a request or another protocol."""
 
         async def dial() -> socket.socket:
             address, number = self._address(to)
@@ -316,7 +319,7 @@ class Links:
         return self._wait_for(dial())
 
     def _wait_for(self, work: Coroutine[Any, Any, T]) -> T:
-        """Have the event loop do something."""
+        """Run a coroutine on the event loop and wait for its result."""
         invariant(
             threading.current_thread() is not self._thread, "a message handler waits for its own thread"
         )
@@ -330,16 +333,16 @@ class Links:
         except CancelledError:
             raise _stopped() from None
 
-    # All below runs in the event loop.
+    # The methods below run on the event loop.
 
     def _run(self) -> None:
         self._loop.run_forever()
         self._loop.close()
 
     def _start(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
-        """Have something done that ends by being cancelled."""
+        """Start a background task that runs until it is canceled."""
         task = self._loop.create_task(work)
-        self._tasks.add(task)  # The event loop itself forgets tasks that nobody holds.
+        self._tasks.add(task)  # The event loop holds only weak references to tasks.
         task.add_done_callback(self._ended)
         return task
 
@@ -369,7 +372,7 @@ class Links:
         return node.link.address, to
 
     async def _greet(self, sock: socket.socket) -> None:
-        """Somebody has connected."""
+        """Authenticate an incoming connection and dispatch it by its purpose."""
         connected = await self._connector.accept(sock, self._admit, _HANDSHAKE_TIMEOUT_S)
         if connected.hello.purpose in (Purpose.REQUEST, Purpose.SOCKET):
             self._track(connected)
@@ -391,8 +394,10 @@ class Links:
     async def _while_heard(
         self, address: Address, number: int | None, timeout_s: float, work: Coroutine[Any, Any, T]
     ) -> T:
-        """Do something as long as a node is not silent for `timeout_s`: one that is busy takes its time to encrypt,
-        and would have even more to do if it were asked again and again."""
+        """Await `work`, and give up only if the node is silent for `timeout_s`.
+
+        A busy node is slow to set up TLS, and repeated attempts would only add to its load.
+        """
         doing = self._loop.create_task(work)
         try:
             began_s = time.monotonic()
@@ -402,7 +407,7 @@ class Links:
                 if time.monotonic() - max(began_s, heard_s or began_s) >= timeout_s:
                     raise unreachable(address, "timed out")
                 if node is not None and node.link is not None:
-                    node.link.ping()  # The next regular one may come too late.
+                    node.link.ping()  # The next regular ping may come too late.
             return doing.result()
         finally:
             doing.cancel()
@@ -413,7 +418,7 @@ class Links:
         self._services.admit(hello)
 
     def _track(self, connected: Connected) -> None:
-        """End this connection, too, when the other node falls silent, and when this one stops."""
+        """Register a connection to be shut down when the peer falls silent or this node stops."""
         node = self._neighbour(connected.hello.identity.number)
         node.sockets.add(connected.socket)
         if node.contact.heard_at is not None:
@@ -430,14 +435,14 @@ class Links:
                 )
 
     def _tick(self) -> None:
-        """Ping those that are quiet, and give up those that stay so."""
+        """Ping quiet peers, and disconnect those that stay silent."""
         self._ticking.cancel()
         if not self._is_watching:
             return
         self._ticking = self._loop.call_later(_TICK * self._silence_s, self._tick)
         now = time.monotonic()
         if now - self._ticked_at > _ASLEEP * self._silence_s:
-            self._awake_at = now  # What has come meanwhile is still to be read.
+            self._awake_at = now  # Data that arrived during the stall has yet to be read.
         self._ticked_at = now
         for node in self._neighbours.values():
             heard_at = node.contact.heard_at

@@ -1,9 +1,7 @@
-"""Takes connections of other nodes, and of whoever else comes.
+"""This module accepts incoming connections on the node port. `connecting.py` performs the handshake.
 
-Promises: those who have not shown who they are yet are bounded in number and in time; when there are too many, the
-oldest must go, so that strangers who just hold connections keep no node out; one who is refused again and again is
-logged once a minute.
-Leaves to others: the handshake (`connecting.py`).
+Unauthenticated connections are limited in number and duration. At the limit the oldest is dropped, so idle connections
+cannot lock a node out. Repeated rejections of a host are logged once a minute.
 """
 
 from __future__ import annotations
@@ -32,17 +30,17 @@ log = logging.getLogger("duckraft.node")
 
 
 class Listener:
-    """Listens at one address. Raises OperationalError if it cannot be had.
+    """A `Listener` accepts connections on one address. Raises OperationalError if it cannot bind.
 
-    greet: finds out who comes, and goes on from there; it raises errors.Error for a stranger.
+    `greet` authenticates a connection and takes it over, or raises errors.Error to reject it.
     """
 
     def __init__(self, address: Address, greet: Callable[[socket.socket], Awaitable[None]]) -> None:
         self._greet = greet
         self._pending: dict[asyncio.Task[None], None] = {}
-        """In the order in which they came."""
+        """These are the handshakes in progress, oldest first."""
         self._told: BoundedCache[tuple[str, str], float] = BoundedCache(_TOLD_MAX)
-        """Who was refused why, and when that was logged."""
+        """This maps a rejected host and the reason to the time when they were last logged."""
         try:
             family, host = resolved(address.host)
             self._socket = socket.create_server((host, address.port), family=family, backlog=_BACKLOG)
@@ -56,7 +54,7 @@ class Listener:
         self.address = Address(address.host, self._socket.getsockname()[1])
 
     async def run(self) -> None:
-        """Take connections until this is cancelled."""
+        """Accept connections until this task is canceled."""
         loop = asyncio.get_running_loop()
         try:
             while True:
@@ -71,13 +69,13 @@ class Listener:
                 task = loop.create_task(self._meet(sock, place[0]))
                 self._pending[task] = None
                 task.add_done_callback(partial(self._met, sock))
-                await asyncio.sleep(0)  # Others have their turn, however many come.
+                await asyncio.sleep(0)  # Yield, so that a flood of connections cannot starve other tasks.
         finally:
             self._socket.close()
 
     def _met(self, sock: socket.socket, task: asyncio.Task[None]) -> None:
         del self._pending[task]
-        if task.cancelled():  # Before it began, so that nobody has taken charge of the socket.
+        if task.cancelled():  # The task never started, so it did not take over the socket.
             sock.close()
 
     async def _meet(self, sock: socket.socket, host: str) -> None:

@@ -1,7 +1,6 @@
-"""Compression of what goes to other nodes, where the network is slower than the processor.
+"""This module compresses traffic between nodes when the network is slower than the CPU.
 
-Promises: what does not get smaller is sent as it is, and little time is spent on finding that out; unpacking
-allocates no more than it is allowed to.
+Incompressible data is detected cheaply and sent as it is. Decompression never allocates more than the given limit.
 """
 
 from __future__ import annotations
@@ -13,32 +12,32 @@ import pyarrow
 from duckraft.engine.errors import OperationalError
 
 PACKED_BYTES_MIN = 4096
-"""Less is not worth it."""
+"""Smaller bodies are not worth compressing."""
 _SLOW_S = 1 / 250e6
-"""Where a byte takes the network longer than this, LZ4 is faster."""
+"""LZ4 pays off when the network takes longer than this per byte."""
 _UNHINDERED_BYTES = 8 << 20
-"""After so many that never had to wait, the network counts as fast again."""
+"""The network counts as fast again after this many bytes were sent without blocking."""
 _WORTH = 0.9
 _SKIPPED = 31
-"""So many pieces are sent as they are after one that did not get smaller."""
+"""After an incompressible piece, this many pieces are sent uncompressed."""
 
 _CODEC = pyarrow.Codec("lz4_raw")
 _SIZE = struct.Struct("<I")
 
 
 class Packer:
-    """Decides for one connection, by how fast the network took its bytes so far."""
+    """A `Packer` decides from one connection's measured throughput whether to compress its frames."""
 
     def __init__(self) -> None:
         self._byte_s = 0.0
-        """What a byte has taken lately, while others waited behind it."""
+        """This is the moving average of the time per byte while the network was saturated."""
         self._sent_bytes = 0
-        """Since the network took no more."""
+        """This counts the bytes sent since a send last blocked."""
         self._blocked_at: float | None = None
         self._skip = 0
 
     def sent(self, count: int, now: float, *, blocked: bool) -> None:
-        """So many bytes were given to the network; blocked: it took no more for the moment."""
+        """Record that `count` bytes were sent. `blocked` means that the socket accepted no more."""
         self._sent_bytes += count
         if not blocked:
             return
@@ -47,11 +46,11 @@ class Packer:
         self._blocked_at, self._sent_bytes = now, 0
 
     def idle(self) -> None:
-        """There is nothing to send for now: time that passes says nothing of the network."""
+        """Record that the send queue is empty, so that idle time does not count as a slow network."""
         self._blocked_at = None
 
     def pack(self, body: bytes | memoryview) -> bytes | None:
-        """The body compressed, None if it shall go as it is."""
+        """Return the compressed body, or None if it should be sent uncompressed."""
         is_slow = self._byte_s > _SLOW_S and self._sent_bytes < _UNHINDERED_BYTES
         if not is_slow or len(body) < PACKED_BYTES_MIN:
             return None
@@ -66,7 +65,7 @@ class Packer:
 
 
 def unpack(packed: bytes | memoryview, limit: int) -> bytes:
-    """What `pack` was given. Raises OperationalError (08P01) if it has more than `limit` bytes, or is damaged."""
+    """Decompress the output of `pack`. Raises OperationalError (08P01) if it is corrupt or exceeds `limit`."""
     size = _SIZE.unpack_from(packed)[0] if len(packed) >= _SIZE.size else limit + 1
     if size <= limit:
         try:

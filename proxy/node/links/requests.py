@@ -1,10 +1,8 @@
-"""A request to another node and its answer, over a connection of their own, in threads that may block.
+"""This module exchanges a request and its response over a dedicated connection, with blocking I/O.
 
-The answer is a series of byte strings, made while it is read: who reads slowly slows the one who answers down, in
-bounded memory.
-Promises: what the other side raised is raised here, with its SQLSTATE; a connection that is lost before the end is an
-OperationalError (08006) whose `outcome_known` is False.
-Leaves to others: connecting (`connecting.py`), what requests there are.
+The response is a stream of byte strings that is produced as it is read, so a slow reader applies backpressure and
+memory stays bounded. An error on the peer is raised here with its SQLSTATE. A connection lost before the end raises
+OperationalError (08006) with `outcome_known` False. `connecting.py` establishes the connection.
 """
 
 from __future__ import annotations
@@ -33,19 +31,19 @@ from .packing import Packer
 
 _ARGUMENT_TIMEOUT_S = 30.0
 _STALLED_S = 600.0
-"""For so long an answer may go unread."""
+"""A response may go unread for this long."""
 _BLOCKED_S = 0.0002
-"""Sending takes longer than this when the network takes no more."""
+"""A send that takes longer than this counts as blocked by the network."""
 
 log = logging.getLogger("duckraft.node")
 
 
 class Gone(ConnectionError):  # noqa: N818  (not an error of ours)
-    """The other node does not listen any more. A class of its own, since a handler may raise OSError, too."""
+    """The peer has disconnected. This is a separate class because a handler may raise OSError too."""
 
 
 class Sender:
-    """Sends over a blocking socket. Raises Gone if the other side does not listen any more."""
+    """A `Sender` writes to a blocking socket, and raises `Gone` if the peer has disconnected."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
@@ -74,9 +72,9 @@ class Sender:
 
 
 class Answer(Iterator[bytes]):
-    """What another node answers, piece by piece. It closes itself at the end and after an error.
+    """An `Answer` iterates over the pieces of a response. It closes itself at the end or on an error.
 
-    reuse: if set, it gets the connection after a complete answer, for another `ask` of the same service.
+    If `reuse` is set, it receives the connection after a complete response, for another `ask` of the same service.
     """
 
     def __init__(self, sock: socket.socket) -> None:
@@ -98,7 +96,7 @@ class Answer(Iterator[bytes]):
         return piece
 
     def close(self) -> None:
-        """Let the other node know that nobody reads the rest. Closing twice is fine."""
+        """Close the connection, which tells the peer to stop sending. This is idempotent."""
         if self._is_open:
             self._is_open = False
             self._socket.close()
@@ -124,7 +122,7 @@ class Answer(Iterator[bytes]):
 
 
 def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
-    """Send a request. timeout_s: for each piece of the answer. The socket belongs to the answer from now on."""
+    """Send a request and return the response, which owns the socket. `timeout_s` applies to each piece."""
     answer = Answer(sock)
     sock.settimeout(timeout_s)
     with _told_if_lost():
@@ -133,7 +131,7 @@ def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
 
 
 def introduce(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
-    """Say what stands before another protocol. The socket blocks from then on."""
+    """Send the argument that precedes another protocol, and leave the socket in blocking mode."""
     sock.settimeout(timeout_s)
     try:
         with _told_if_lost():
@@ -145,7 +143,7 @@ def introduce(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
 
 
 def argument(sock: socket.socket) -> bytes:
-    """What the other node asks, or says before another protocol begins; reads no byte more. Raises errors.Error."""
+    """Read a request, or the argument that precedes another protocol, and no byte more. Raises errors.Error."""
     sock.settimeout(_ARGUMENT_TIMEOUT_S)
     assembler = Assembler()
     with _told_if_lost():
@@ -158,7 +156,7 @@ def argument(sock: socket.socket) -> bytes:
 
 
 def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) -> None:
-    """Answer the requests that come, and close the socket. What the handler raises goes to the one who asks."""
+    """Answer requests until the peer is done, then close the socket. Handler errors are sent to the peer."""
     sender = Sender(sock)
     with closing(sock), suppress(Gone):
         try:
@@ -187,7 +185,7 @@ def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) ->
 
 @contextmanager
 def _told_if_lost() -> Iterator[None]:
-    """Turn what sockets raise into errors of ours."""
+    """Convert socket errors to OperationalError (08006)."""
     try:
         yield
     except OSError as error:

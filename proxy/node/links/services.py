@@ -1,6 +1,6 @@
-"""What a node does for others when they ask: requests and sockets by their names, each in a worker thread.
+"""This module dispatches peers' requests and sockets to named handlers, each in a worker thread.
 
-Promises: a node that joins reaches only what is meant for it; an unknown name is refused before anything is sent.
+A joining node can reach only the services meant for it. An unknown name is rejected before any payload is sent.
 """
 
 from __future__ import annotations
@@ -21,22 +21,22 @@ from .identity import JOINING, NodeIdentity
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Who asks. program: the version of duckraft there."""
+    """A `Peer` identifies the requesting node. `program` is its duckraft version."""
 
     node: NodeIdentity
     program: str
 
 
 RequestHandler = Callable[[Peer, bytes], Iterable[bytes]]
-"""Gets the request; what it returns is sent while it is made. It may raise errors.Error, which the asker gets."""
+"""A handler gets the request, and its result is streamed back. An errors.Error it raises goes to the peer."""
 SocketHandler = Callable[[Peer, bytes, socket.socket], None]
-"""Gets the argument and a blocking socket, which belongs to it from now on."""
+"""A handler gets the argument and takes ownership of a blocking socket."""
 
 log = logging.getLogger("duckraft.node")
 
 
 class Services:
-    """The names that others may ask for."""
+    """`Services` is the registry of the handlers that peers may call by name."""
 
     def __init__(self) -> None:
         self._requests: dict[str, RequestHandler] = {}
@@ -45,17 +45,17 @@ class Services:
         self._workers = Workers()
 
     def serve(self, name: str, handler: RequestHandler, *, joining: bool) -> None:
-        """Answer requests of this name. joining: of nodes without a number, too."""
+        """Register a request handler. With `joining`, it also serves nodes that have no number yet."""
         self._requests[name] = handler
         if joining:
             self._joining.add(name)
 
     def serve_sockets(self, name: str, handler: SocketHandler) -> None:
-        """Give sockets of this name to the handler."""
+        """Register the handler of sockets that peers open under `name`."""
         self._sockets[name] = handler
 
     def admit(self, hello: Hello) -> None:
-        """Raise errors.Error if this node cannot have what it asks for."""
+        """Raise errors.Error if the requested service is unknown or not open to the peer."""
         is_joining = hello.identity.number == JOINING
         if is_joining and not (hello.purpose is Purpose.REQUEST and hello.service in self._joining):
             raise OperationalError(
@@ -74,7 +74,7 @@ class Services:
             )
 
     def start(self, connected: Connected) -> None:
-        """Have a worker do what the connection is for."""
+        """Run the connection's handler in a worker thread."""
         hello, sock = connected.hello, connected.socket
         peer = Peer(hello.identity, hello.program)
         if hello.purpose is Purpose.REQUEST:
@@ -84,7 +84,7 @@ class Services:
             self._workers.start(lambda: _hand_over(sock, peer, self._sockets[hello.service]))
 
     def close(self) -> None:
-        """Wait for what is being done."""
+        """Wait for the running handlers to finish."""
         self._workers.close()
 
 

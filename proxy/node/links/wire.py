@@ -1,10 +1,10 @@
-"""A connection for messages between two nodes, read by the event loop and written by whoever has something to say.
+"""This module implements a message connection between two nodes. The event loop reads it; any thread may write.
 
-A short message goes to the socket from the thread that sends it, which saves the way through the event loop. What the
-socket does not take at once waits, and the loop sends it, many messages at a time.
-Promises: sending never blocks and never raises; what waits is bounded, and more is not taken; messages arrive whole,
-each once, or the connection ends.
-Leaves to others: connecting (`link.py`, `links.py`), what messages mean.
+The sending thread writes a short message directly to the socket, which avoids a trip through the event loop. Whatever
+the socket does not accept at once is queued, and the loop sends it in batches.
+
+Sending never blocks or raises. The queue is bounded, and refuses messages when it is full. Each message arrives whole
+and once, or else the connection ends. `link.py` and `links.py` establish the connections.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ from .packing import Packer
 SHORT_BYTES = 16 << 10
 """Longer messages have a connection of their own."""
 _GATHERED_BYTES = 1 << 16
-"""Frames are put together up to this size."""
+"""Frames are coalesced up to this size."""
 _MESSAGE_COST_BYTES = 500
-"""What a message that waits takes beside its content, so that many short ones are bounded, too."""
+"""Each queued message is charged this overhead, so that the limit also bounds many short messages."""
 _PING = bytes(8)
 
 log = logging.getLogger("duckraft.node")
@@ -38,9 +38,9 @@ log = logging.getLogger("duckraft.node")
 
 @dataclass(slots=True)
 class Contact:
-    """What is known of another node by listening. Moments are of `time.monotonic`.
+    """A `Contact` holds the traffic statistics of one peer. `heard_at` is a `time.monotonic` value.
 
-    dropped: messages that could not go to it. Counts of several threads may miss a few.
+    `dropped` counts the messages that could not be sent. Concurrent threads may lose a few increments.
     """
 
     heard_at: float | None = None
@@ -49,9 +49,9 @@ class Contact:
 
 
 class Wire:
-    """Made in the event loop, with a socket that belongs to it from now on.
+    """A `Wire` owns the socket of a message connection. It must be created on the event loop.
 
-    on_message: gets channel and payload, in the event loop. on_lost: gets the reason, once.
+    `on_message` receives each channel and payload on the event loop. `on_lost` is called once, with the reason.
     """
 
     def __init__(
@@ -72,31 +72,31 @@ class Wire:
         self._assembler = Assembler()
         self._packer = Packer()
         self._lock = threading.Lock()
-        """For all below."""
+        """This lock guards the attributes below."""
         self._waiting: deque[tuple[int, Iterator[bytes]]] = deque()
-        """Messages: their lengths, and the frames that are still to be made of them."""
+        """This queue holds each message's size and the frames that are still to be generated from it."""
         self._waiting_bytes = 0
         self._unsent = memoryview(b"")
-        """What the socket gets next."""
+        """These bytes are written to the socket next."""
         self._is_watched = False
-        """Whether the event loop sends when the socket takes more."""
+        """This is True while the event loop waits for the socket to become writable."""
         self._closed = False
         contact.heard_at = time.monotonic()
         self._loop.add_reader(sock, self._readable)
 
     def send(self, channel: int, payload: bytes) -> bool:
-        """Have a message arrive, unless the connection ends before. False if it cannot go. Any thread may call it."""
+        """Send or queue a message, from any thread. Return False if it was dropped."""
         if len(payload) > MESSAGE_BYTES_MAX:
             log.error("message of %d bytes exceeds the size limit", len(payload))
             return False
         return self._send(len(payload), message_frames(payload, channel, self._packer))
 
     def ping(self) -> None:
-        """Ask whether the other node is there; `Contact` has the answer."""
+        """Ping the peer. The reply updates its `Contact`."""
         self._send_frame(frame(Kind.PING, _PING))
 
     def close(self, reason: str = "closed") -> None:
-        """End the connection. In the event loop. Closing twice is fine."""
+        """Close the connection. This is idempotent, and must be called on the event loop."""
         with self._lock:
             if self._closed:
                 return
@@ -130,7 +130,7 @@ class Wire:
             self._loop.call_soon_threadsafe(call)
 
     def _write(self) -> bool:
-        """Send as much as goes at once, up to a limit; whether nothing is left. The lock is held."""
+        """Send one batch without blocking, and return whether nothing is left. The caller holds the lock."""
         if not self._unsent:
             self._unsent = self._gather()
         size = len(self._unsent)
@@ -149,7 +149,7 @@ class Wire:
         return not self._unsent and not self._waiting
 
     def _gather(self) -> memoryview:
-        """The next frames, some short ones or one that is long."""
+        """Dequeue the next batch: several short frames or one long frame."""
         gathered: list[bytes] = []
         size = 0
         while self._waiting and size < _GATHERED_BYTES:

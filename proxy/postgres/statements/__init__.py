@@ -1,4 +1,4 @@
-"""These statements act on what the protocol holds: cursors, prepared statements and client-side COPY."""
+"""This package implements the statements on protocol state: cursors, prepared statements and client-side COPY."""
 
 from .finding import find
 

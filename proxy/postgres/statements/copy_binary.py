@@ -1,6 +1,6 @@
-"""PostgreSQL's binary format of COPY, from bytes to rows.
+"""This module parses PostgreSQL's binary COPY format into rows.
 
-The values become texts that DuckDB casts, as those of the other formats do, and `bytea` stays bytes.
+Most values become text for DuckDB to cast, as in the other formats. `bytea` and fixed-width numbers stay binary.
 """
 
 from __future__ import annotations
@@ -35,20 +35,20 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 SIGNATURE = b"PGCOPY\n\xff\r\n\0" + b"\0" * 8
-"""With flags and the length of the extension, which is none."""
+"""This is the file header, including zero flags and an empty extension."""
 TRAILER = b"\xff\xff"
 _MARK = SIGNATURE[:11]
 _BLOCK_BYTES = 1 << 20
 _LONGEST_TUPLE_BYTES = 1 << 28
 _FIXED = {INT2: (">i2", 2), INT4: (">i4", 4), INT8: (">i8", 8), FLOAT4: (">f4", 4), FLOAT8: (">f8", 8)}
-"""By OID: types whose values are so wide, whatever they are."""
+"""This maps the OID of each fixed-width type to its NumPy type and its width in bytes."""
 _HEADER = struct.Struct("!Ii")
 _COUNT = struct.Struct("!h")
 _LENGTH = struct.Struct("!i")
 
 
 class BinaryReader:
-    """table: its name, for messages. columns: those that the data fills."""
+    """A `BinaryReader` parses binary COPY data for `columns`. `table` is the name used in error messages."""
 
     def __init__(self, table: str, columns: Sequence[Column]) -> None:
         self._table = table
@@ -64,7 +64,7 @@ class BinaryReader:
         self._first_row = 1
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """The rows that are complete with these bytes. Raises DataError."""
+        """Yield batches of the rows that `data` completes. Raises DataError."""
         self._waiting.append(data)
         self._waiting_bytes += len(data)
         if self._waiting_bytes < self._wanted_bytes and not last:
@@ -87,7 +87,7 @@ class BinaryReader:
             yield self._batch(rows)
 
     def _begin(self, block: bytes) -> int:
-        """The offset behind the header; 0 if it is not all there."""
+        """Parse the file header and return the offset after it, or 0 if it is incomplete."""
         if block[: len(_MARK)] != _MARK[: len(block)]:
             raise self._wrong("COPY file signature not recognized")
         if len(block) < len(SIGNATURE):
@@ -103,7 +103,7 @@ class BinaryReader:
         return len(SIGNATURE) + int(extension)
 
     def _take_rows(self, block: bytes, position: int, rows: list[list[bytes | None]]) -> int:
-        """Read the rows from an offset on; returns the offset behind the last one that is all there."""
+        """Append the rows from `position` on to `rows`, and return the offset after the last complete one."""
         size, columns = len(block), range(len(self._oids))
         count_of, length_of = _COUNT.unpack_from, _LENGTH.unpack_from
         end = position
@@ -137,7 +137,7 @@ class BinaryReader:
         return end
 
     def _column(self, raw: Sequence[bytes | None], index: int) -> pa.Array:
-        """A column of the spool. Raises DataError."""
+        """Convert one column's raw values to an array for the spool. Raises DataError."""
         import pyarrow as pa
 
         oid = self._oids[index]
@@ -149,7 +149,7 @@ class BinaryReader:
             try:
                 return pa.array(raw, pa.binary()).cast(pa.string())
             except pa.ArrowInvalid:
-                pass  # One by one, to tell which.
+                pass  # Decode the values one by one to find the invalid one.
         return pa.array([self._text(value, row, index) for row, value in enumerate(raw)], pa.string())
 
     def _numbers(self, raw: Sequence[bytes | None], index: int, kind: str, width: int) -> pa.Array:
@@ -174,7 +174,7 @@ class BinaryReader:
             raise self._wrong_value(error.message, row, index, state) from None
 
     def _wrong_value(self, message: str, row: int, index: int, state: str) -> DataError:
-        """That a value is wrong. row: its number in the batch, from 0."""
+        """Return the error for an invalid value. `row` is its zero-based index in the batch."""
         return bad_line(
             self._table, self._first_row + row, message, column=self._columns[index], sqlstate=state
         )
@@ -205,14 +205,14 @@ def _decoded(raw: bytes, oid: int) -> Any:
 
 
 def text_of(value: Any) -> str:
-    """A value that was read from binary as a text that DuckDB casts to just that."""
+    """Return text that DuckDB casts back to exactly this decoded value."""
     match value:
         case str():
             return value
         case bool():
             return "true" if value else "false"
         case bytes():
-            return value.hex()  # In an array, see `copy_columns.py`.
+            return value.hex()  # Bytes occur only inside arrays; see `copy_columns.py`.
         case Decimal():
             return f"{value:f}"
         case datetime():
@@ -222,6 +222,6 @@ def text_of(value: Any) -> str:
         case list() | tuple() | dict():
             return json.dumps(value, default=text_of)
         case Value():
-            return text_of(value.object)  # One that Python does not have, as DuckDB reads it.
+            return text_of(value.object)  # This wraps a value that Python cannot represent.
         case _:
             return str(value)

@@ -1,8 +1,8 @@
-"""What the values of a COPY FROM STDIN become: columns of the spool, and the SQL that makes a table's values of them.
+"""This module converts COPY FROM STDIN values to spool columns, and builds the SQL that casts them for the table.
 
-Most texts mean to DuckDB what they mean to PostgreSQL, and are cast. The others are brought to a form that DuckDB reads
-the same way: whole numbers (DuckDB would round `1.5`), `bytea`, arrays.
-Promises: a text that is no value of its column is found, with its line, before or when the spool is loaded.
+Most text means the same to DuckDB as to PostgreSQL, and is simply cast. Integers (DuckDB would round `1.5`), `bytea`
+and arrays are checked or rewritten first. An invalid value is reported with its line number, before or while the spool
+is loaded.
 """
 
 from __future__ import annotations
@@ -55,19 +55,19 @@ _WHOLE = re.compile(r"\s*[+-]?\d+\s*", re.ASCII)
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """A column that the data fills. table: for messages."""
+    """A `Target` is a column that COPY fills. `table` is the name used in error messages."""
 
     table: str
     column: Column
 
     @property
     def type_name(self) -> str:
-        """Its type as PostgreSQL calls it."""
+        """Return the PostgreSQL name of the column's type."""
         kind = self.column.type
         return _NATURAL_NAMES.get(kind, "numeric" if kind.startswith("DECIMAL") else kind.lower())
 
     def sql(self, index: int) -> str:
-        """The value of the column, from that of the spool's."""
+        """Return the SQL expression that converts spool column `index` to this column's value."""
         value, bound = self._converted(column_name(index)), bound_of(self.column)
         return value if bound is None or not bound.length else bound.cut(value)
 
@@ -88,14 +88,15 @@ class Target:
             dimensions = kind.count("[")
             texts = f"CAST(CAST({name} AS JSON) AS VARCHAR{'[]' * dimensions})"
             return f"CAST({_unhexed(texts, dimensions)} AS {kind})"
-        if kind.startswith("JSON["):  # Each element is a text that has the JSON, not one that is JSON.
+        # Each element is a string that contains JSON text, not a JSON string value.
+        if kind.startswith("JSON["):
             return f"CAST(CAST(CAST({name} AS JSON) AS VARCHAR{kind.removeprefix('JSON')}) AS {kind})"
         if _is_nested(kind):
             return f"CAST(CAST({name} AS JSON) AS {kind})"
         return f"CAST({name} AS {kind})"
 
     def prepared(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
-        """The column of the spool. Raises DataError for a text that is no value, if that can be told by now."""
+        """Convert text values to a spool column. Raises DataError for invalid values detectable at this stage."""
         kind = self.column.type
         if kind in _INTEGERS:
             return self._whole_numbers(texts, lines)
@@ -115,7 +116,7 @@ class Target:
         return texts
 
     def wrong(self, text: str, line: int) -> DataError:
-        """That a text is no value of the column."""
+        """Return the error for text that is not a valid value of the column."""
         shown = text if len(text) <= _SHOWN else f"{text[:_SHOWN]}..."
         message, state = f'invalid input syntax for type {self.type_name}: "{shown}"', "22P02"
         if self.column.type in _INTEGERS and _WHOLE.fullmatch(text):
@@ -130,7 +131,7 @@ class Target:
             compute.cast(texts, pa.int64())
             return texts
         except pa.ArrowInvalid:
-            pass  # Some have a sign, blanks or many digits, or are wrong.
+            pass  # Some values have a sign, spaces or many digits, or are invalid.
         for text, line in zip(texts.to_pylist(), lines.to_pylist(), strict=True):
             if text is not None and _WHOLE.fullmatch(text) is None:
                 raise self.wrong(text, line)
@@ -151,7 +152,7 @@ class Target:
 
 
 def prepared_batch(batch: pa.RecordBatch, targets: Sequence[Target]) -> pa.RecordBatch:
-    """A batch of texts as the spool keeps it. Raises DataError."""
+    """Convert a batch of text values to the form stored in the spool. Raises DataError."""
     import pyarrow as pa
 
     lines = batch.column(LINE)
@@ -160,7 +161,7 @@ def prepared_batch(batch: pa.RecordBatch, targets: Sequence[Target]) -> pa.Recor
 
 
 def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bool) -> None:
-    """Raise DataError for a text that would lose something in its column, such as decimals of a number."""
+    """Raise DataError for a value that its column would truncate, such as a number with too many decimals."""
     for index, target in enumerate(targets):
         bound = bound_of(target.column, rounds=rounds) if target.column.declared else None
         if bound is None:
@@ -169,7 +170,7 @@ def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bo
 
         compute: Any = (
             pyarrow.compute
-        )  # Its functions are made when it is imported, which no type checker sees.
+        )  # Its functions are generated on import, so type checkers cannot see them.
         texts = batch.column(index)
         if bound.length:
             doubtful = compute.greater(compute.utf8_length(texts), bound.length)
@@ -190,7 +191,7 @@ def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bo
 
 
 def is_array(kind: str) -> bool:
-    """Whether a type is one of PostgreSQL's arrays: a list, or an array of a fixed length."""
+    """Return whether a type maps to a PostgreSQL array, as lists and fixed-length arrays do."""
     return kind.endswith("]")
 
 
@@ -199,12 +200,12 @@ def _is_nested(kind: str) -> bool:
 
 
 def _is_of_bytes(kind: str) -> bool:
-    """Whether a type is an array of bytea, whose elements no JSON can have: they are in hexadecimal there."""
+    """Return whether a type is an array of bytea, whose elements must be hex-encoded in JSON."""
     return kind.startswith("BLOB[")
 
 
 def _unhexed(texts: str, dimensions: int) -> str:
-    """The bytes in the elements of lists of lists, as SQL. texts: lists of texts in hexadecimal."""
+    """Return SQL that hex-decodes the elements of the nested list expression `texts`."""
     if not dimensions:
         return f"system.main.unhex({texts})"
     name = f"x{dimensions}"
@@ -222,12 +223,12 @@ def _checked_bits(text: str) -> str:
 
 
 def _array(text: str) -> str:
-    """The elements of an array as JSON, of texts; lists of lists and of structs are JSON already. Raises ValueError."""
+    """Convert an array literal to JSON strings. Lists of lists or structs are JSON already. Raises ValueError."""
     if text.lstrip().startswith("[") and isinstance(json.loads(text), list):
         return text
     return json.dumps(parse_array_text(text.encode()), default=bytes.decode)
 
 
 def _array_of_bytes(text: str) -> str:
-    """The same of an array of bytea."""
+    """Convert a bytea array literal to a JSON array of hexadecimal strings."""
     return json.dumps(parse_array_text(text.encode()), default=lambda item: _bytes(item.decode()).hex())

@@ -1,4 +1,4 @@
-"""CSV as PostgreSQL reads it, from bytes to rows: quotes around what is special, and NULL for what is empty without."""
+"""This module parses CSV data into rows by PostgreSQL's rules."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class CsvReader(LineReader):
-    """The CSV format: fields between commas, quotes around what is special; an empty field without quotes is NULL."""
+    """A `CsvReader` parses COPY's CSV format, in which an unquoted empty field is NULL by default."""
 
     def __init__(self, table: str, columns: Sequence[str], options: CopyOptions) -> None:
         super().__init__(table, columns, options)
@@ -28,9 +28,9 @@ class CsvReader(LineReader):
         self._skips_blank_lines = options.skip_blank_lines != "off" and len(columns) > 1
         self._held: list[pa.RecordBatch] = []
         self.blank_lines: list[int] = []
-        """The numbers of the lines that were skipped."""
+        """These are the numbers of the skipped lines."""
         self.first_row_of_nulls = 0
-        """The line of the first row of only separators, if there is one. It may be among the skipped."""
+        """This is the line of the first row of only separators, or 0. That row may have been skipped."""
         quote, escape, delimiter = (re.escape(one) for one in (self._quote, self._escape, self._delimiter))
         doubled = escape + b"[" + quote + escape + b"]"
         lone = b"" if escape == quote else b"|" + escape + b"(?!" + quote + b")"
@@ -42,9 +42,10 @@ class CsvReader(LineReader):
         )
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """As in `RowReader`. Rows of only separators are held back until a row with a value shows them to be rows."""
+        """Yield complete rows. Rows of only separators are buffered until a later row has a value."""
         for batch in super().read(data, last=last):
-            if not self._skips_blank_lines or self._null:  # With a marker for NULL, such a row is meant.
+            # With an explicit NULL marker, such a row is intentional.
+            if not self._skips_blank_lines or self._null:
                 yield batch
                 continue
             kept, held = _without_nulls(batch, is_everywhere=True)
@@ -64,7 +65,7 @@ class CsvReader(LineReader):
             self.blank_lines += [line for held in self._held for line in held.column(LINE).to_pylist()]
 
     def is_blank(self, fields: Sequence[Field]) -> bool:
-        """Whether a record has only spaces, or only separators but not one for each column."""
+        """Return whether to skip a record because its fields are blank and do not match the columns in number."""
         is_blank = (
             self._skips_blank_lines
             and len(fields) != len(self._columns)
@@ -74,7 +75,7 @@ class CsvReader(LineReader):
         return is_blank
 
     def cut(self, block: bytes) -> int:
-        """Behind the last newline outside quotes."""
+        """Return the offset after the last newline outside quotes, or 0."""
         if self._quote not in block:
             end = block.rfind(self._newline)
             return 0 if end < 0 else end + len(self._newline)
@@ -93,7 +94,7 @@ class CsvReader(LineReader):
         return found + len(self._newline) if found >= 0 else end
 
     def is_outside(self, block: bytes, position: int) -> bool:
-        """Whether the newline at `position` is outside quotes."""
+        """Return whether the newline at `position` is outside quotes."""
         if self._escape == self._quote:
             return block.count(self._quote, 0, position) % 2 == 0
         end = 0
@@ -102,7 +103,7 @@ class CsvReader(LineReader):
         return end <= position
 
     def _next_quoted(self, block: bytes, position: int) -> tuple[int, int] | None:
-        """Where the next quoted piece begins and ends; its end is the block's if it is not finished."""
+        """Return the span of the next quoted section, or None. An unterminated one extends to the block's end."""
         start = block.find(self._quote, position)
         if start < 0:
             return None
@@ -110,7 +111,7 @@ class CsvReader(LineReader):
         return start, len(block) if found is None else found.end()
 
     def _ends(self, block: bytes) -> pa.Array:
-        """The offsets of the last bytes of newlines outside quotes, where a quote is escaped by another."""
+        """Return the offset of the last byte of each unquoted newline, assuming quotes are escaped by doubling."""
         import numpy as np
 
         data = np.frombuffer(block, np.uint8)
@@ -119,7 +120,7 @@ class CsvReader(LineReader):
         return newlines[np.searchsorted(quotes, newlines) % 2 == 0]
 
     def records(self, block: bytes) -> Iterator[tuple[list[Field], int]]:
-        """The fields of each record."""
+        """Yield the fields of each record and the number of lines that it spans."""
         position = 0
         while position < len(block) and not self._ended:
             fields: list[Field] = []
@@ -144,7 +145,7 @@ class CsvReader(LineReader):
             yield fields, lines
 
     def _field(self, block: bytes, position: int, index: int, lines: int) -> tuple[Field, int, int]:
-        """A field, the offset behind it, and the newlines within."""
+        """Parse a field, and return it with the offset after it and the number of newlines in it."""
         pieces: list[bytes] = []
         has_quotes = False
         newlines = 0
@@ -167,7 +168,7 @@ class CsvReader(LineReader):
         return (value, may_be_null and value == self._null), position, newlines
 
     def may_be_plain(self, block: bytes) -> bool:
-        """Quotes are where Arrow's reader expects them, and every column knows NULL in the same way."""
+        """Return whether quotes are where Arrow's reader expects them, and all columns treat NULL alike."""
         if any(self._never_null) or any(self._null_in_quotes):
             return False
         if self._quote not in block:
@@ -175,7 +176,7 @@ class CsvReader(LineReader):
         return self._escape == self._quote and self._quotes_are_outside(block)
 
     def _quotes_are_outside(self, block: bytes) -> bool:
-        """Whether quotes stand at the ends of fields only, or are doubled within."""
+        """Return whether quotes appear only at the ends of fields, or doubled within them."""
         import numpy as np
 
         data = np.frombuffer(block, np.uint8)
@@ -190,11 +191,11 @@ class CsvReader(LineReader):
         return bool(np.isin(opening, ends).all() and np.isin(closing, ends).all())
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """The values, without quotes."""
+        """Parse a block with Arrow, removing quotes."""
         return read_arrow(block, names, self._options, self._newline, quote=True)
 
     def lines(self, block: bytes, count: int) -> pa.Array | None:
-        """The last line of each row."""
+        """Return the number of each row's last line, or None if the block does not have `count` rows."""
         import numpy as np
 
         if self._quote not in block:

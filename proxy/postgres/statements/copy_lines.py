@@ -1,8 +1,9 @@
-"""What reading PostgreSQL's text and CSV formats has in common: `copy_text.py` and `copy_csv.py` know the rest.
+"""This module holds the logic shared by the COPY readers in `copy_text.py` and `copy_csv.py`.
 
-Most data is plain: Arrow's reader of CSV takes it, a block at a time. What has escapes it cannot know, or is not as it
-should be, takes the exact road in Python, field by field, which also finds the words for an error.
-Promises: both roads read the same; a row that is not as PostgreSQL's manual says is a DataError that names its line.
+Most data takes the fast path, in which Arrow's CSV reader parses a block at a time. Malformed data, and escapes that
+Arrow cannot handle, take the exact path in Python, which parses field by field and produces the error messages.
+
+Both paths give the same rows. A row that violates PostgreSQL's format raises a DataError with its line number.
 """
 
 from __future__ import annotations
@@ -23,18 +24,18 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 BLOCK_BYTES = 1 << 20
-"""How much is read at once."""
+"""Input is buffered until this many bytes can be parsed at once."""
 _LONGEST_RECORD_BYTES = 1 << 28
 _MARK = b"\xef\xbb\xbf"
 END = b"\\."
-"""A line that says that no more rows come."""
+"""This line marks the end of the data."""
 
 Field = tuple[bytes, bool]
-"""What a field says, without quotes and escapes, and whether it is NULL."""
+"""A field is its unquoted, unescaped value and whether it is NULL."""
 
 
 class LineReader:
-    """The base of both. table: its name, for messages. columns: the names of those that the data fills."""
+    """`LineReader` is the base of the text and CSV readers. `table` is the name used in error messages."""
 
     def __init__(self, table: str, columns: Sequence[str], options: CopyOptions) -> None:
         self._table = table
@@ -43,11 +44,11 @@ class LineReader:
         self._delimiter = options.delimiter.encode()
         self._null = options.null.encode()
         self._line = 0
-        """How many lines were read."""
+        """This counts the lines read so far."""
         self._newline = b""
         self._has_begun = False
         self.header: list[str] = []
-        """The names that the header has, once it was read."""
+        """These are the column names in the header, once it has been read."""
         self._skips_header = bool(options.header)
         self._title_lines = options.skip
         self._ended = False
@@ -58,7 +59,7 @@ class LineReader:
         self._decoder = decoder
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """The rows that are complete with these bytes. Raises DataError."""
+        """Yield batches of the rows that `data` completes. Raises DataError."""
         if self._decoder is not None:
             data = self._recoded(data, last=last)
         self._waiting.append(data)
@@ -72,7 +73,7 @@ class LineReader:
         if not self._has_begun:
             block = self._beginning(block)
         if last and (ended := without_end(block)) != block and (not ended or ended.endswith((b"\n", b"\r"))):
-            block = ended  # Not a value, but a line of its own.
+            block = ended  # The end marker is on its own line, so it is not a value.
         if not self._newline:
             self._newline = self.find_newline(block, last=last)
         cut = len(block) if last else self.cut(block) if self._newline else 0
@@ -80,7 +81,7 @@ class LineReader:
         self._waiting_bytes = len(block) - cut
         if self._waiting_bytes > _LONGEST_RECORD_BYTES:
             raise self.error(self._line + 1, "the record is too long", sqlstate="54000")
-        # Twice what is left, so that a long record is not looked at again with every bit that comes.
+        # Wait for twice the remainder, so that a long record is not rescanned for every chunk.
         self._wanted_bytes = max(BLOCK_BYTES, 2 * self._waiting_bytes)
         block = block[:cut]
         while block and self._title_lines:
@@ -93,25 +94,25 @@ class LineReader:
             yield batch if batch is not None else self._exact(block)
 
     def is_blank(self, _fields: Sequence[Field], /) -> bool:
-        """Whether a record is skipped."""
+        """Return whether a record is skipped as blank."""
         return False
 
     def cut(self, block: bytes) -> int:
-        """The offset behind the last row that is complete; 0 if none is."""
+        """Return the offset after the last complete row, or 0 if there is none."""
         raise NotImplementedError
 
     def records(self, block: bytes) -> Iterator[tuple[list[Field], int]]:
-        """The fields of each record, and how many lines it has. Raises DataError."""
+        """Yield the fields of each record and the number of lines that it spans. Raises DataError."""
         raise NotImplementedError
 
     def may_be_plain(self, block: bytes) -> bool:
-        """Whether Arrow's reader would read the block as PostgreSQL does, but for values with escapes."""
+        """Return whether Arrow would parse the block as PostgreSQL does, apart from escapes within values."""
         raise NotImplementedError
 
     def error(
         self, line: int, message: str, *, column: str | None = None, sqlstate: str = "22P04"
     ) -> DataError:
-        """That a line is wrong."""
+        """Return the error for an invalid line."""
         return bad_line(self._table, line, message, column=column, sqlstate=sqlstate)
 
     def _recoded(self, data: bytes, *, last: bool) -> bytes:
@@ -125,9 +126,9 @@ class LineReader:
             ) from None
 
     def _beginning(self, block: bytes) -> bytes:
-        """The first bytes without a byte order mark. Raises DataError if they are in an encoding with zero bytes.
+        """Strip a byte order mark from the first block. Raises DataError if it looks like UTF-16 or UTF-32.
 
-        psql leaves out what stands behind a zero byte in a line: next to nothing comes of such a file.
+        psql drops the rest of a line after a zero byte, so almost nothing of such a file arrives.
         """
         self._has_begun = True
         found = looks_like(block[:BLOCK_BYTES])
@@ -140,7 +141,7 @@ class LineReader:
         return block.removeprefix(_MARK)
 
     def find_newline(self, block: bytes, *, last: bool) -> bytes:
-        """What ends the first line; nothing if that cannot be told yet."""
+        """Return the terminator of the first line, or no bytes if more input is needed to tell."""
         for found in re.finditer(rb"\r\n|\n|\r", block):
             if self.is_outside(block, found.start()):
                 is_cut = found.group() == b"\r" and found.end() == len(block) and not last
@@ -148,11 +149,11 @@ class LineReader:
         return b"\n" if last else b""
 
     def is_outside(self, block: bytes, position: int) -> bool:
-        """Whether the newline at `position` ends a line."""
+        """Return whether the newline at `position` ends a record, rather than being data."""
         return block[position - 1 : position] != b"\\" or not ends_in_escape(block[:position])
 
     def _without_header(self, block: bytes) -> bytes:
-        """The block behind its first record, whose fields are compared with the columns if that is asked for."""
+        """Return the block without its header record, which HEADER MATCH checks against the columns."""
         self._skips_header = False
         end = self._end_of_first(block)
         record, _ = next(self.records(block[:end]), ([], 1))
@@ -166,17 +167,17 @@ class LineReader:
         return block[end:]
 
     def _end_of_first(self, block: bytes) -> int:
-        """The offset behind the first record."""
+        """Return the offset after the first record."""
         end = 0
         while (found := block.find(self._newline, end)) >= 0:
             end = found + len(self._newline)
-            # A record is whole if what ends here is cut here.
+            # The record is complete if `cut` accepts this newline as its end.
             if self.cut(block[:end]) == end:
                 return end
         return len(block)
 
     def _plain(self, block: bytes) -> pa.RecordBatch | None:
-        """The rows, as Arrow's reader sees them; None if it would not see them right."""
+        """Parse a block on the fast path, or return None if Arrow would not parse it correctly."""
         import pyarrow as pa
 
         # Looking for one byte is many times as fast as for two.
@@ -197,7 +198,7 @@ class LineReader:
             if has_backslash:
                 arrays = [self.unescaped(array) for array in arrays]
         except (pa.ArrowInvalid, ValueError):
-            return None  # The exact road knows what is wrong.
+            return None  # The exact path reports the error.
         if _has_blank(arrays[0]) and self._newline * 2 in block:
             return None  # An empty line is a row to Arrow, whatever columns there are.
         lines = self.lines(block, rows.num_rows)
@@ -206,15 +207,15 @@ class LineReader:
         return _batch(names, arrays, lines)
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """The table that Arrow reads. Raises pyarrow.ArrowInvalid."""
+        """Parse a block with Arrow. Raises pyarrow.ArrowInvalid."""
         raise NotImplementedError
 
     def unescaped(self, values: pa.Array) -> pa.Array:
-        """The values of a column with their escapes resolved. Raises ValueError for one that is no text."""
+        """Resolve the escapes in a column's values. Raises ValueError if a result is not valid text."""
         return values
 
     def lines(self, block: bytes, count: int) -> pa.Array | None:
-        """The line of each of `count` rows; None if the block has not so many."""
+        """Return each row's line number, or None if the block does not have `count` rows."""
         import numpy as np
 
         if count != block.count(self._newline) + (not block.endswith(self._newline)):
@@ -230,7 +231,7 @@ class LineReader:
         return block.count(b"\r") == pairs == block.count(b"\n")
 
     def _exact(self, block: bytes) -> pa.RecordBatch:
-        """The rows, field by field. Raises DataError."""
+        """Parse a block field by field. Raises DataError."""
         import pyarrow as pa
 
         columns: list[list[str | None]] = [[] for _ in self._columns]
@@ -275,19 +276,19 @@ class LineReader:
 
 
 def ends_in_escape(text: bytes) -> bool:
-    """Whether what follows has a backslash before it that is no escaped one."""
+    """Return whether `text` ends in an unescaped backslash."""
     return (len(text) - len(text.rstrip(b"\\"))) % 2 == 1
 
 
 def read_arrow(
     block: bytes, names: list[str], options: CopyOptions, newline: bytes, *, quote: bool
 ) -> pa.Table:
-    """A block of lines as Arrow's reader of CSV sees it. Raises pyarrow.ArrowInvalid."""
+    """Parse a block of lines with Arrow's CSV reader. Raises pyarrow.ArrowInvalid."""
     import pyarrow as pa
     from pyarrow import csv
 
     return csv.read_csv(
-        # Arrow takes an empty field at the end of a text without a newline for one in quotes.
+        # Without a final newline, Arrow treats an empty last field as quoted.
         pa.py_buffer(block if block.endswith(newline) else block + newline),
         read_options=csv.ReadOptions(use_threads=False, column_names=names, block_size=len(block) + 2),
         parse_options=csv.ParseOptions(
@@ -320,6 +321,6 @@ def _batch(
     import numpy as np
     import pyarrow as pa
 
-    # Not by `pa.array`, which loads pandas.
+    # Avoid `pa.array`, which imports pandas.
     numbers = pa.Array.from_buffers(pa.int64(), len(lines), [None, pa.py_buffer(np.array(lines, np.int64))])
     return pa.RecordBatch.from_arrays([*arrays, numbers], names=[*names, LINE])

@@ -1,7 +1,7 @@
-"""The rows of a COPY FROM STDIN on their way in: what readers give.
+"""This module defines the batches that the readers of COPY FROM STDIN produce.
 
-Readers make of bytes batches of texts, one column for each of the table's and one more with the line of each row, for
-messages. What the texts mean is DuckDB's to judge, when the spool is loaded.
+A batch has one text column per target column, and one with each row's line number for error messages. DuckDB interprets
+the text when the spool is loaded.
 """
 
 from __future__ import annotations
@@ -15,25 +15,25 @@ if TYPE_CHECKING:
     import pyarrow as pa
 
 LINE = "line"
-"""The column with the number of the line, from 1."""
+"""This column holds the one-based line number."""
 
 
 def column_name(index: int) -> str:
-    """What a batch calls the column that fills the `index`th one of the COPY."""
+    """Return the batch's name for the COPY column at `index`."""
     return f"c{index}"
 
 
 class RowReader(Protocol):
-    """What makes rows of a client's bytes."""
+    """A `RowReader` parses a client's COPY data into rows."""
 
     def read(self, data: bytes, *, last: bool) -> Iterator[pa.RecordBatch]:
-        """The rows that are complete with these bytes. last: no more come. Raises DataError."""
+        """Yield batches of the rows that `data` completes. `last` marks the end of input. Raises DataError."""
         ...
 
 
 def bad_line(
     table: str, line: int, message: str, *, column: str | None = None, sqlstate: str = "22P04"
 ) -> DataError:
-    """That a line of the data is wrong. line: from 1; 0 if there are no lines."""
+    """Return the error for an invalid line of COPY data. `line` is one-based, or 0 if there is no line."""
     place = f"COPY {table}" + (f", line {line}" if line else "") + (f", column {column}" if column else "")
     return DataError(f"{place}: {message}", sqlstate=sqlstate)

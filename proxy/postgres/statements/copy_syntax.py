@@ -1,7 +1,6 @@
-"""COPY … FROM STDIN and COPY … TO STDOUT taken apart, in PostgreSQL's syntax of today and those before.
+"""This module parses COPY … FROM STDIN and COPY … TO STDOUT, in PostgreSQL's current and legacy syntax.
 
-Promises: options that exclude each other, and values that an option does not take, are refused as PostgreSQL does.
-Leaves to others: COPY with a file, which is the engine's.
+Conflicting options and invalid values are rejected as in PostgreSQL. The engine handles COPY with a file.
 """
 
 from __future__ import annotations
@@ -29,11 +28,13 @@ ALL_COLUMNS = "*"
 
 @dataclass(frozen=True, slots=True)
 class CopyOptions:
-    """How rows are written.
+    """`CopyOptions` describe the format of COPY data.
 
-    format: `text`, `csv` or `binary`. header: ``, `on` or `match`. quote, escape: of csv. force_…: names of columns, or
-    `*` alone for all. encoding: a codec of Python's. skip: the number of lines above the header or the rows.
-    skip_blank_lines: `on`, `off`, or empty for lines of spaces and trailing rows of separators.
+    - `format` is `text`, `csv` or `binary`. `quote` and `escape` apply to CSV.
+    - `header` is `on`, `match` or empty. `skip` is the number of lines before the header or the rows.
+    - The `force_` options list column names, or only `*` for all columns.
+    - `encoding` names a Python codec.
+    - `skip_blank_lines` is `on`, `off`, or empty to skip lines of spaces and trailing rows of separators.
     """
 
     format: str = "text"
@@ -52,10 +53,10 @@ class CopyOptions:
 
 @dataclass(frozen=True, slots=True)
 class CopyText:
-    """A COPY with the client.
+    """A `CopyText` is a parsed client-side COPY. `is_in` is True for FROM STDIN.
 
-    is_in: FROM STDIN. name: of the table, with qualifiers; target: the same as it was written. query: what stands in
-    its place, for TO. condition: that of WHERE, for FROM.
+    `name` is the table's qualified name, and `target` is that name as written. `query` replaces the table in COPY
+    (query) TO. `condition` is the WHERE condition of COPY FROM.
     """
 
     is_in: bool
@@ -69,7 +70,7 @@ class CopyText:
 
 @dataclass(slots=True)
 class _Given:
-    """Options as they are met, each once."""
+    """`_Given` collects options during parsing and rejects duplicates."""
 
     values: dict[str, Any] = field(default_factory=dict)
 
@@ -82,7 +83,7 @@ class _Given:
 
 
 def parse_copy(sql: str) -> CopyText | None:
-    """Take a COPY apart; None if it is not with the client. Raises errors.Error."""
+    """Parse a COPY, or return None if it uses neither STDIN nor STDOUT. Raises errors.Error."""
     words = Words(sql, _USAGE)
     words.expect("COPY")
     given = _Given()
@@ -202,7 +203,7 @@ def _bare_names(words: Words) -> tuple[str, ...]:
 
 
 def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
-    """The options together. Raises errors.Error."""
+    """Validate the parsed options and fill in their defaults. Raises errors.Error."""
     kind = str(given.pop("format", "text")).lower()
     if kind not in _FORMATS:
         raise ProgrammingError(
@@ -273,7 +274,7 @@ def _columns(name: str, value: Any) -> tuple[str, ...]:
 
 
 def _check(options: CopyOptions, *, has_quoting: bool, is_in: bool) -> None:
-    """Raise errors.Error for what PostgreSQL does not allow together."""
+    """Raise errors.Error for option values and combinations that PostgreSQL rejects."""
     csv = options.format == "csv"
     for name, value in (
         ("delimiter", options.delimiter),

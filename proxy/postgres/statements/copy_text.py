@@ -1,4 +1,4 @@
-"""PostgreSQL's text format, from bytes to rows: fields between tabs, backslashes before what is special."""
+"""This module parses PostgreSQL's text COPY format into rows."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ _CONTROLS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"
 
 
 class TextReader(LineReader):
-    """The text format: fields between tabs, backslashes before what is special."""
+    """A `TextReader` parses delimited fields in which backslashes escape special characters."""
 
     def __init__(self, table: str, columns: Sequence[str], options: CopyOptions) -> None:
         super().__init__(table, columns, options)
@@ -27,7 +27,7 @@ class TextReader(LineReader):
         self._raw_line = re.compile(rb"(?>[^\\\r\n]++|\\.|\\$)*+", re.DOTALL)
 
     def cut(self, block: bytes) -> int:
-        """Behind the last newline that has no backslash of its own before it."""
+        """Return the offset after the last unescaped newline, or 0."""
         end = len(block)
         while (end := block.rfind(self._newline, 0, end)) >= 0:
             if self.is_outside(block, end):
@@ -35,7 +35,7 @@ class TextReader(LineReader):
         return 0
 
     def records(self, block: bytes) -> Iterator[tuple[list[Field], int]]:
-        """The fields of each record."""
+        """Yield the fields of each record and the number of lines that it spans."""
         position = 0
         while position < len(block) and not self._ended:
             found = self._raw_line.match(block, position)
@@ -54,7 +54,7 @@ class TextReader(LineReader):
                 if not line:
                     return
             if ends_in_escape(line):
-                line = line[:-1]  # What a backslash before the end stands for is nothing.
+                line = line[:-1]  # A trailing backslash is dropped.
             yield self._fields(line), 1 + line.count(b"\n")
 
     def _check_newline(self, block: bytes, position: int) -> None:
@@ -76,20 +76,20 @@ class TextReader(LineReader):
                 return fields
 
     def may_be_plain(self, block: bytes) -> bool:
-        """Delimiters and newlines that are data are not."""
+        """Return whether the block has no escaped delimiter or newline."""
         escaped = (b"\\" + special for special in (self._delimiter, b"\n", b"\r"))
         return b"\\" not in block or not any(each in block for each in escaped)
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:
-        """The fields as they stand there."""
+        """Parse a block with Arrow, leaving escapes unresolved."""
         return read_arrow(block, names, self._options, self._newline, quote=False)
 
     def unescaped(self, values: pa.Array) -> pa.Array:
-        """The values with their escapes resolved."""
+        """Return the values with their escapes resolved."""
         import pyarrow as pa
         import pyarrow.compute
 
-        compute: Any = pyarrow.compute  # Its functions are made when it is imported.
+        compute: Any = pyarrow.compute  # Its functions are generated on import.
 
         if not compute.any(compute.match_substring(values, "\\")).as_py():
             return values
@@ -103,7 +103,7 @@ class TextReader(LineReader):
 
 
 def unescape(raw: bytes) -> bytes:
-    """What a field of the text format says whose backslashes are escapes."""
+    """Resolve the backslash escapes in a field of the text format."""
     return _ESCAPE.sub(_resolved, raw)
 
 

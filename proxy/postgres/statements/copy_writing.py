@@ -1,7 +1,6 @@
-"""The rows of a COPY TO STDOUT as bytes: PostgreSQL's text, CSV and binary formats, joined by Arrow.
+"""This module uses Arrow to encode the rows of COPY TO STDOUT in PostgreSQL's text, CSV and binary formats.
 
-A value looks as it does in any other answer to a client (`values`); what is added here are delimiters, quotes and
-escapes.
+Values are encoded as in any other result (`values`). This module adds delimiters, quotes and escapes.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ from .copy_binary import SIGNATURE, TRAILER
 from .copy_syntax import ALL_COLUMNS, CopyOptions
 
 pc: Any = pyarrow.compute
-"""Its functions are made when it is imported, which no type checker sees."""
+"""The functions of this module are generated on import, so type checkers cannot see them."""
 
 _NOTHING = pa.scalar(b"", pa.large_binary())
 _HEAD = np.dtype([("kind", "S1"), ("length", ">i4")])
@@ -41,9 +40,9 @@ _ESCAPES = (
 
 
 class RowWriter:
-    """The base of the three formats: rows to CopyData messages, one a row, as some clients rely on.
+    """`RowWriter` is the base of the three formats. It writes one CopyData per row, which some clients rely on.
 
-    signature: what stands before the first row, in its message. codec: the encoding of texts.
+    `signature` precedes the first row in that row's message. `codec` is the text encoding.
     """
 
     signature = b""
@@ -57,11 +56,11 @@ class RowWriter:
         self._before = self.signature
 
     def start(self) -> bytes:
-        """The message with the names of the columns, if there is to be one."""
+        """Return the header message, or no bytes if there is no header."""
         return b""
 
     def rows(self, rows: Sequence[Row]) -> bytes:
-        """The messages of rows of Python's values. Raises errors.Error."""
+        """Encode rows of Python values as messages. Raises errors.Error."""
         columns = zip(*rows, strict=True)
         return self._messages(
             [
@@ -71,18 +70,18 @@ class RowWriter:
         )
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
-        """The messages of rows of Arrow's. Raises errors.Error."""
+        """Encode an Arrow batch as messages. Raises errors.Error."""
         make = column_binary if self._code else column_text
         described = zip(batch.columns, self._kinds, self._encoders, strict=True)
         return self._messages([make(array, kind, encode) for array, kind, encode in described])
 
     def end(self) -> bytes:
-        """The message behind all rows, if there is to be one."""
+        """Return the trailer message, or no bytes if the format has none."""
         last, self._before = self._before + self.tail, b""
         return copy_data(last) if last else b""
 
     def joined(self, columns: list[Texts]) -> Texts:
-        """The rows of these columns, whose values are written already."""
+        """Join columns of encoded values into rows."""
         raise NotImplementedError
 
     def _messages(self, columns: list[Texts]) -> bytes:
@@ -96,13 +95,13 @@ class RowWriter:
 
 
 class BinaryWriter(RowWriter):
-    """A number of columns, and the length of each value before it."""
+    """A `BinaryWriter` writes each row as a column count followed by length-prefixed values."""
 
     signature, tail = SIGNATURE, TRAILER
     _code = 1
 
     def joined(self, columns: list[Texts]) -> Texts:
-        """The rows."""
+        """Join columns of encoded values into binary tuples."""
         parts: list[Any] = [pa.scalar(struct.pack("!h", len(columns)), pa.large_binary())]
         for column in columns:
             lengths = pc.binary_length(column).fill_null(-1).to_numpy(zero_copy_only=False)
@@ -111,7 +110,7 @@ class BinaryWriter(RowWriter):
 
 
 class TextWriter(RowWriter):
-    """Fields between delimiters, backslashes before what is special."""
+    """A `TextWriter` writes delimited fields, and escapes special characters with backslashes."""
 
     def __init__(self, options: CopyOptions, columns: Sequence[Column]) -> None:
         super().__init__(columns, options.encoding)
@@ -121,13 +120,13 @@ class TextWriter(RowWriter):
         self._special = "[\\\\\b\f\n\r\t\v" + re.escape(options.delimiter) + "]"
 
     def start(self) -> bytes:
-        """The message with the names of the columns, if there is to be one."""
+        """Return the header message, or no bytes if no header was requested."""
         if not self._options.header:
             return b""
         return self._messages([pa.array([name.encode()], pa.large_binary()) for name in self._names])
 
     def joined(self, columns: list[Texts]) -> Texts:
-        """The rows."""
+        """Join columns of encoded values into delimited lines."""
         null = self._options.null.encode()
         fields = [self.field(column, index).fill_null(null) for index, column in enumerate(columns)]
         delimiter = pa.scalar(self._delimiter, pa.large_binary())
@@ -136,7 +135,7 @@ class TextWriter(RowWriter):
         return pc.binary_join_element_wise(*parts, _NOTHING)
 
     def field(self, column: Texts, index: int) -> Texts:  # noqa: ARG002  (each column is written in the same way)
-        """The values of a column as fields; NULL stays so."""
+        """Escape a column's values, leaving NULLs as they are."""
         if not pc.any(pc.match_substring_regex(column, self._special)).as_py():
             return column
         for character, escaped in (*_ESCAPES, (self._delimiter, b"\\" + self._delimiter)):
@@ -145,7 +144,7 @@ class TextWriter(RowWriter):
 
 
 class CsvWriter(TextWriter):
-    """Fields between delimiters, quotes around what is special."""
+    """A `CsvWriter` writes delimited fields, and quotes those with special characters."""
 
     def __init__(self, options: CopyOptions, columns: Sequence[Column]) -> None:
         forced = {name.lower() for name in options.force_quote}
@@ -160,14 +159,14 @@ class CsvWriter(TextWriter):
         self._forced = [ALL_COLUMNS in forced or column.name.lower() in forced for column in columns]
 
     def start(self) -> bytes:
-        """The message with the names of the columns, if there is to be one; no quotes are forced on these."""
+        """Return the header message, if any. FORCE_QUOTE does not apply to it."""
         forced, self._forced = self._forced, [False] * len(self._forced)
         names = super().start()
         self._forced = forced
         return names
 
     def field(self, column: Texts, index: int) -> Texts:
-        """The values of a column as fields, in quotes where they could be taken for something else without."""
+        """Quote a column's values where they would be ambiguous, or where FORCE_QUOTE applies."""
         options = self._options
         null = pa.scalar(options.null.encode(), pa.large_binary())
         needs = pc.or_(pc.match_substring_regex(column, self._quoted), pc.equal(column, null))
@@ -187,14 +186,14 @@ class CsvWriter(TextWriter):
 
 
 def writer_for(options: CopyOptions, columns: Sequence[Column]) -> RowWriter:
-    """The writer of a format. Raises ProgrammingError for a column that is not there."""
+    """Return the writer for a format. Raises ProgrammingError for an unknown FORCE_QUOTE column."""
     if options.format == "binary":
         return BinaryWriter(columns)
     return CsvWriter(options, columns) if options.format == "csv" else TextWriter(options, columns)
 
 
 def _coded(rows: Texts, codec: str) -> Texts:
-    """UTF-8 in another encoding. Raises DataError for a character that this lacks."""
+    """Transcode rows from UTF-8 to `codec`. Raises DataError for a character that it lacks."""
     try:
         return pa.array([row.decode().encode(codec) for row in rows.to_pylist()], pa.large_binary())
     except UnicodeEncodeError as error:
@@ -205,14 +204,14 @@ def _coded(rows: Texts, codec: str) -> Texts:
 
 
 def _framed(rows: Texts) -> bytes:
-    """A CopyData message for each row."""
+    """Wrap each row in a CopyData message."""
     head = np.empty(len(rows), _HEAD)
     head["kind"], head["length"] = b"d", pc.binary_length(rows).to_numpy(zero_copy_only=False) + 4
     return _bytes_of(pc.binary_join_element_wise(fixed_width(head), rows, _NOTHING))
 
 
 def _bytes_of(values: Texts) -> bytes:
-    """All values, one behind the other."""
+    """Return the concatenation of all values."""
     if not len(values):
         return b""
     first, last = values.offset, values.offset + len(values)

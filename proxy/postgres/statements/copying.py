@@ -1,10 +1,9 @@
-"""COPY … FROM STDIN and COPY … TO STDOUT: the rows of a table from and to a client, without its socket.
+"""This module executes COPY … FROM STDIN and COPY … TO STDOUT. `backend.py` transports the data.
 
-FROM: the data is read as it comes, and spooled; when all of it is there, it is loaded as one INSERT … SELECT, so that
-locks are held only as long as that takes, and either every row is inserted or none.
-TO: the rows of a query are written as they are read.
-Promises: bounded memory both ways; a line that is wrong is named.
-Leaves to others: the messages that carry the data (`backend.py`).
+COPY FROM parses and spools the data as it arrives, and then loads it with one INSERT … SELECT. Locks are therefore held
+only during the load, and either all rows are inserted or none. COPY TO streams the rows of a query.
+
+Memory is bounded in both directions, and errors in the data name their line.
 """
 
 from __future__ import annotations
@@ -47,27 +46,27 @@ if TYPE_CHECKING:
 
 _BATCH_ROWS = 8192
 _FEW_ROWS = 256
-"""Up to here a list of values is inserted faster than Arrow."""
+"""Up to this many rows are inserted faster as a VALUES list than through Arrow."""
 
 
 class CopyIn(Statement):
-    """COPY table FROM STDIN: `begin`, then `feed` for all that comes, then `finish`; or `abort` at any time."""
+    """`CopyIn` runs COPY FROM STDIN. Call `begin`, `feed` for each chunk, then `finish`; or `abort` at any time."""
 
     def __init__(self, state: ClientState, text: CopyText) -> None:
         self._state = state
         self._text = text
         self.format = int(text.options.format == "binary")
-        """That of the messages: 1 for binary."""
+        """This is the protocol's format code: 1 for binary, otherwise 0."""
         self.columns: tuple[Column, ...] = ()
-        """Those that the data fills; known from `begin` on."""
+        """These are the target columns, which `begin` sets."""
         self._targets: list[Target] = []
         self._reader: RowReader | None = None
         self._spool: Spool | None = None
         self._head = b""
-        """The beginning of the data, in which an error may have its cause."""
+        """The start of the data is saved to diagnose errors that the header causes."""
 
     def begin(self) -> None:
-        """Look for the table. Raises errors.Error."""
+        """Resolve the target columns and create the reader and the spool. Raises errors.Error."""
         self._state.check_usable()
         self.columns = _filled(self._state, self._text)
         name = self._text.name[-1]
@@ -87,12 +86,12 @@ class CopyIn(Statement):
         self._spool = Spool(self._state.session.context.gateway.scratch.path)
 
     def feed(self, data: bytes) -> None:
-        """Take some of the data. Raises errors.Error."""
+        """Parse and spool a chunk of the data. Raises errors.Error."""
         self._head += data[: HEAD_BYTES - len(self._head)]
         self._read(data, last=False)
 
     def finish(self) -> int:
-        """That was all of it: insert the rows; how many there were. Raises errors.Error; then none is inserted."""
+        """Insert the spooled rows and return their count. If it raises errors.Error, no row is inserted."""
         self._read(b"", last=True)
         if blank := self._reader.blank_lines if isinstance(self._reader, CsvReader) else []:
             self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
@@ -119,7 +118,7 @@ class CopyIn(Statement):
             self.abort()
 
     def _tell_order(self) -> None:
-        """Let the client know if the header names the columns in another order."""
+        """Notify the client if the header lists the columns in a different order."""
         header = self._reader.header if isinstance(self._reader, LineReader) else []
         names = [column.name for column in self.columns]
         if is_other_order(header, names):
@@ -129,7 +128,7 @@ class CopyIn(Statement):
             self._state.tell(other_order(f'COPY "{self._text.name[-1]}"', header, names, hint))
 
     def abort(self) -> None:
-        """No more comes, and nothing is inserted."""
+        """Discard the spool and ignore further data."""
         if self._spool is not None:
             self._spool.close()
         self._reader = self._spool = None
@@ -147,7 +146,7 @@ class CopyIn(Statement):
             raise self._advised(error) from None
 
     def _advised(self, error: Error) -> Error:
-        """Return an error with its cause, if that is the header of CSV data."""
+        """Return `error`, with an explanation added if the CSV header caused it."""
         options, names = self._text.options, [column.name for column in self.columns]
         if options.format != "csv" or options.header == "match":
             return error
@@ -158,7 +157,7 @@ class CopyIn(Statement):
         return error
 
     def _insert_few(self, spool: Spool) -> int | None:
-        """Insert rows as a list of values if that can take the fast path; None if it cannot."""
+        """Insert the rows as a VALUES list and return their count, or None if the fast path does not apply."""
         gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
         plans, shape = gateway.shared(PointPlans), self._insert(f"VALUES {row}")
         plans.accept(shape)
@@ -173,7 +172,7 @@ class CopyIn(Statement):
         return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
 
     def _parsed(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
-        """Return a query with rows that have their columns' types already, if they are few and need no DuckDB."""
+        """Return a query and its typed rows if the spool is in memory and needs no DuckDB casts, or else None."""
         import pyarrow as pa
 
         from duckraft.engine.storage.arrow_types import parsed
@@ -193,7 +192,7 @@ class CopyIn(Statement):
         return f"INSERT INTO {table} ({names}) {rows}"
 
     def _query(self) -> str:
-        """What gives the rows with the types of their columns."""
+        """Return the query that casts the spooled rows to their columns' types."""
         names = [quote_identifier(column.name) for column in self.columns]
         values = ", ".join(
             f"{target.sql(index)} AS {name}"
@@ -205,7 +204,7 @@ class CopyIn(Statement):
         return query
 
     def _named(self, spool: Spool, error: DataError) -> Error:
-        """The error of a value that DuckDB could not cast, with its line."""
+        """Return an error with the line of the first value that DuckDB cannot cast, or `error` if there is none."""
         found: tuple[int, str, Target] | None = None
         with self._state.session.context.gateway.asking(about_rows=False) as connection:
             for index, target in enumerate(self._targets):
@@ -226,25 +225,25 @@ class CopyIn(Statement):
 
 
 class CopyOut(Statement):
-    """COPY {table | (query)} TO STDOUT: an iterator of CopyData messages, many in each piece."""
+    """`CopyOut` runs COPY {table | (query)} TO STDOUT. Iterating over it yields chunks of CopyData messages."""
 
     def __init__(self, state: ClientState, text: CopyText) -> None:
         self._state = state
         self._text = text
         self.format = int(text.options.format == "binary")
-        """That of the messages: 1 for binary."""
+        """This is the protocol's format code: 1 for binary, otherwise 0."""
         self.count = 0
-        """How many rows were written so far."""
+        """This counts the rows written so far."""
         self._result: Result | None = None
 
     @property
     def columns(self) -> tuple[Column, ...]:
-        """Those of the rows; asked for the first time, it begins the query. Raises errors.Error."""
+        """Return the result columns, starting the query on first use. Raises errors.Error."""
         return self._started().columns
 
     def __iter__(self) -> Iterator[bytes]:
-        """The messages, those of a batch of rows at a time. Raises errors.Error."""
-        from .copy_writing import writer_for  # Late: it needs Arrow.
+        """Yield the messages for one batch of rows at a time. Raises errors.Error."""
+        from .copy_writing import writer_for  # Imported lazily: it needs Arrow.
 
         result = self._started()
         context, query = self._state.session.context, self._query()
@@ -283,7 +282,7 @@ class CopyOut(Statement):
 
 
 def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
-    """The COPY in `sql`, if it is one with the client. Raises errors.Error."""
+    """Return the client-side COPY in `sql`, or None for any other COPY. Raises errors.Error."""
     text = parse_copy(sql)
     if text is None:
         return None
@@ -291,7 +290,7 @@ def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
 
 
 def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:
-    """The columns of the table that a COPY names, or all that can be inserted into. Raises errors.Error."""
+    """Return the columns that a COPY lists, or else all insertable columns. Raises errors.Error."""
     name = home_of(state, text.name)
     context = state.session.context
     is_temporary = len(name) == 1 and name[0].lower() in context.temporaries
@@ -317,5 +316,5 @@ def _filled(state: ClientState, text: CopyText) -> tuple[Column, ...]:
 
 
 def _may_be_inexact(value: object) -> bool:
-    """Whether it is what DuckDB's client gives for infinity."""
+    """Return whether a value may stand for infinity, which DuckDB's client maps to an extreme date."""
     return isinstance(value, date) and value.year in (MINYEAR, MAXYEAR)

@@ -1,10 +1,10 @@
-"""DECLARE, FETCH, MOVE and CLOSE: queries whose rows a client asks for bit by bit.
+"""This module implements DECLARE, FETCH, MOVE and CLOSE.
 
-A cursor is a `Result` of the session, whose rows wait with DuckDB or, when other statements come, in a file.
-Promises: bounded memory, also for FETCH ALL; without WITH HOLD a cursor ends with its transaction; one whose
-transaction is rolled back, or the part of it since a savepoint, was never declared.
-Leaves to others: running the query and keeping its rows while other statements run (the session).
-Only forward: a row that was given out is not kept, and a FETCH that would go back is refused.
+A cursor wraps a `Result` of the session, which leaves the rows in DuckDB, or spools them to a file when other
+statements run. Memory is bounded, even for FETCH ALL. Unless it is declared WITH HOLD, a cursor ends with its
+transaction. Rolling back its DECLARE, also to a savepoint, closes any cursor.
+
+Cursors are forward-only: fetched rows are discarded, and a backward FETCH is rejected.
 """
 
 from __future__ import annotations
@@ -42,10 +42,9 @@ _ALL = 1 << 62
 
 @dataclass(slots=True)
 class Cursor:
-    """An open cursor.
+    """A `Cursor` is an open cursor. `text` is its query in DuckDB's SQL; `position` counts the fetched rows.
 
-    savepoints: how many there were in the open transaction when it was declared there; None once that is committed.
-    text: the query, as DuckDB understands it. position: how many rows were fetched.
+    `savepoints` is the savepoint depth at which it was declared, or None once that transaction has committed.
     """
 
     result: Result
@@ -56,19 +55,19 @@ class Cursor:
     position: int = 0
 
     def take(self, count: int) -> list[Row]:
-        """Up to `count` more rows, at most a batch. Raises errors.Error."""
+        """Fetch up to `count` rows, but at most one batch. Raises errors.Error."""
         rows = self.result.fetchmany(min(count, BATCH_ROWS)) if count else []
         self.position += len(rows)
         return rows
 
     def take_batch(self, count: int) -> pa.RecordBatch | None:
-        """The same of a result that comes as Arrow; None at the end. Raises errors.Error."""
+        """Fetch up to `count` rows of an Arrow result as one batch, or None at the end. Raises errors.Error."""
         batch = next(self.result.batches(min(count, BATCH_ROWS)), None) if count else None
         self.position += 0 if batch is None else batch.num_rows
         return batch
 
     def pass_over(self, count: int) -> int:
-        """Go over up to `count` rows; how many there were. Raises errors.Error."""
+        """Skip up to `count` rows and return how many were skipped. Raises errors.Error."""
         passed = 0
         while passed < count:
             if self.result.comes_as_arrow:
@@ -83,7 +82,7 @@ class Cursor:
 
 
 class Cursors:
-    """Those of one client, by name."""
+    """`Cursors` holds one client's open cursors by name."""
 
     def __init__(self, state: ClientState) -> None:
         self._state = state
@@ -92,7 +91,7 @@ class Cursors:
     def declare(
         self, name: str, text: str, run: Callable[[WantsArrow], Result], *, holds: bool, binary: bool
     ) -> None:
-        """DECLARE. text: as that of a `Cursor`. run: begins it; rows may come as Arrow. Raises errors.Error."""
+        """Open a cursor for the DuckDB SQL `text`, which `run` starts, possibly as Arrow. Raises errors.Error."""
         if name in self._open:
             raise ProgrammingError(f'cursor "{name}" already exists', sqlstate="42P03")
         if not holds and not self._state.in_transaction:
@@ -104,7 +103,7 @@ class Cursors:
         result = run(wants_arrow)
         types = wants_arrow(result.columns)
         if types and not result.comes_as_arrow:
-            # Its kind was known to go to one shard, and nobody was asked.
+            # The single-shard fast path ran the query without consulting `wants_arrow`.
             result.close()
             result = run(Always(() if types is True else types))
         if result.running is not None:
@@ -115,34 +114,34 @@ class Cursors:
         self._open[name] = Cursor(result, text, holds, binary, savepoints)
 
     def find(self, name: str) -> Cursor | None:
-        """The open cursor of this name, if there is one."""
+        """Return the open cursor with this name, or None."""
         return self._open.get(name)
 
     def get(self, name: str) -> Cursor:
-        """The open cursor of this name. Raises ProgrammingError."""
+        """Return the open cursor with this name. Raises ProgrammingError if there is none."""
         found = self._open.get(name)
         if found is None:
             raise ProgrammingError(f'cursor "{name}" does not exist', sqlstate="34000")
         return found
 
     def close(self, name: str) -> None:
-        """CLOSE. Raises ProgrammingError."""
+        """Close the named cursor. Raises ProgrammingError if there is none."""
         self.get(name).result.close()
         del self._open[name]
 
     def close_all(self) -> None:
-        """CLOSE ALL."""
+        """Close all cursors."""
         for cursor in self._open.values():
             cursor.result.close()
         self._open.clear()
 
     @property
     def is_empty(self) -> bool:
-        """Whether no cursor is open."""
+        """Return whether no cursor is open."""
         return not self._open
 
     def end_transaction(self, *, committed: bool) -> None:
-        """The transaction has ended, and with it the cursors that do not hold or that it has not committed."""
+        """Close all cursors at the end of a transaction, except those WITH HOLD whose DECLARE has committed."""
         for name, cursor in list(self._open.items()):
             if cursor.holds and (committed or cursor.savepoints is None):
                 cursor.savepoints = None
@@ -150,20 +149,20 @@ class Cursors:
                 self.close(name)
 
     def release(self, savepoints: int) -> None:
-        """So many savepoints are left, and what was declared behind others belongs to what was before them."""
+        """Move the cursors of released savepoints to the remaining depth, `savepoints`."""
         for cursor in self._open.values():
             if cursor.savepoints is not None:
                 cursor.savepoints = min(cursor.savepoints, savepoints)
 
     def roll_back_to(self, savepoints: int) -> None:
-        """What was declared behind the last of so many savepoints is undone."""
+        """Close the cursors that were declared at savepoint depth `savepoints` or deeper."""
         for name, cursor in list(self._open.items()):
             if cursor.savepoints is not None and cursor.savepoints >= savepoints:
                 self.close(name)
 
 
 class Declare(Statement):
-    """DECLARE name CURSOR FOR query."""
+    """This statement is DECLARE name CURSOR FOR query."""
 
     def __init__(self, state: ClientState, name: str, query: str, *, holds: bool, binary: bool) -> None:
         self.query = query
@@ -173,7 +172,7 @@ class Declare(Statement):
         self._binary = binary
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Begin the query."""
+        """Start the query and open the cursor."""
         self._state.check_usable()
         self._state.cursors.declare(
             self._name,
@@ -186,10 +185,9 @@ class Declare(Statement):
 
 
 class Fetch(Statement):
-    """FETCH or MOVE.
+    """This statement is FETCH or MOVE. It skips `skipped` rows, and then returns or skips `count` rows.
 
-    skipped: how many rows to go over first; count: how many to give out then. absolute: whether `skipped` counts from
-    the first row of all.
+    With `absolute`, `skipped` counts from the start of the result rather than from the current position.
     """
 
     def __init__(
@@ -211,20 +209,20 @@ class Fetch(Statement):
 
     @property
     def binary(self) -> bool:
-        """Whether the rows go out in binary, whatever the client says: DECLARE … BINARY."""
+        """Return whether the cursor was declared BINARY."""
         return self._state.cursors.get(self._name).binary
 
     @property
     def source(self) -> str:
-        """The cursor's query."""
+        """Return the cursor's query."""
         return self._state.cursors.get(self._name).text
 
     def describe(self) -> tuple[Column, ...]:
-        """The columns of the cursor; none for MOVE."""
+        """Return the cursor's columns, or no columns for MOVE."""
         return self._state.cursors.get(self._name).result.columns if self._verb == "FETCH" else ()
 
     def run(self, parameters: Parameters = None) -> Result:
-        """FETCH: the rows, as they are asked for. MOVE: the number of rows it went over."""
+        """Return the lazily fetched rows for FETCH, or the number of skipped rows for MOVE."""
         refuse_parameters(parameters)
         self._state.check_usable()
         cursor = self._state.cursors.get(self._name)
@@ -245,14 +243,14 @@ class Fetch(Statement):
 
 
 class Close(Statement):
-    """CLOSE name, or CLOSE ALL (name None)."""
+    """This statement is CLOSE name, or CLOSE ALL if `name` is None."""
 
     def __init__(self, state: ClientState, name: str | None) -> None:
         self._state = state
         self._name = name
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Close it."""
+        """Close the named cursor or all cursors."""
         refuse_parameters(parameters)
         self._state.check_usable()
         if self._name is None:
@@ -263,20 +261,20 @@ class Close(Statement):
 
 
 class _Rows:
-    """A `RowSource` of some rows of a cursor."""
+    """This `RowSource` supplies the next `count` rows of a cursor."""
 
     def __init__(self, cursor: Cursor, count: int) -> None:
         self._cursor = cursor
         self._left = count
 
     def fetchmany(self, size: int) -> list[Row]:
-        """Up to `size` more rows; an empty list at the end."""
+        """Return up to `size` more rows, or an empty list at the end."""
         rows = self._cursor.take(min(size, self._left))
         self._left -= len(rows)
         return rows
 
     def fetchall(self) -> list[Row]:
-        """All rows that are left."""
+        """Return all remaining rows."""
         rows: list[Row] = []
         while more := self.fetchmany(BATCH_ROWS):
             rows += more
@@ -284,14 +282,14 @@ class _Rows:
 
 
 def _batches(cursor: Cursor, count: int) -> Iterator[pa.RecordBatch]:
-    """Some rows of a cursor, as Arrow."""
+    """Yield the next `count` rows of a cursor as Arrow batches."""
     while (batch := cursor.take_batch(count)) is not None:
         count -= batch.num_rows
         yield batch
 
 
 def find_declare(state: ClientState, sql: str) -> Statement:
-    """DECLARE. Raises ProgrammingError."""
+    """Parse DECLARE. Raises ProgrammingError."""
     words = Words(sql, _DECLARE_USAGE)
     words.expect("DECLARE")
     name = _name(words)
@@ -322,13 +320,13 @@ def find_declare(state: ClientState, sql: str) -> Statement:
         "EXPLAIN",
     ) and (words.next.text != "("):
         raise words.error()
-    # Blanks stand for what comes before, so that positions of errors are those in the client's text.
+    # Pad with spaces, so that error positions refer to the client's text.
     query = " " * words.next.start + sql[words.next.start :].rstrip().rstrip(";")
     return Declare(state, name, query, holds=holds, binary="BINARY" in options)
 
 
 def find_fetch(state: ClientState, sql: str) -> Statement | None:
-    """FETCH, MOVE; None for MOVE SHARD n, which is the engine's. Raises ProgrammingError."""
+    """Parse FETCH or MOVE. Return None for MOVE SHARD, which the engine handles. Raises ProgrammingError."""
     words = Words(sql, _FETCH_USAGE)
     verb = words.name().upper()
     if verb == "MOVE" and classify(sql).kind is StatementKind.ADMIN:
@@ -341,7 +339,7 @@ def find_fetch(state: ClientState, sql: str) -> Statement | None:
 
 
 def find_close(state: ClientState, sql: str) -> Statement:
-    """CLOSE. Raises ProgrammingError."""
+    """Parse CLOSE. Raises ProgrammingError."""
     words = Words(sql, "CLOSE name, or CLOSE ALL")
     words.expect("CLOSE")
     name = None if words.take("ALL") else _name(words)
@@ -350,7 +348,7 @@ def find_close(state: ClientState, sql: str) -> Statement:
 
 
 def _amount(words: Words) -> tuple[int, int, bool]:
-    """What FETCH asks for: rows to go over first, rows to give, whether the first number counts from the first row."""
+    """Parse a FETCH direction into rows to skip, rows to return, and whether the skip is absolute."""
     if words.take("NEXT"):
         return 0, 1, False
     if words.take("FIRST"):
@@ -371,7 +369,7 @@ def _amount(words: Words) -> tuple[int, int, bool]:
 
 
 def _count(words: Words, default: int | None) -> int:
-    """A number or ALL, if one comes next. Raises ProgrammingError without one where there is no default."""
+    """Parse a number or ALL, or return `default`. Raises ProgrammingError if there is neither."""
     if words.take("ALL"):
         return _ALL
     sign = -1 if words.take("-") else 1
@@ -385,7 +383,7 @@ def _count(words: Words, default: int | None) -> int:
 
 
 def _name(words: Words) -> str:
-    """The name of a cursor, folded as PostgreSQL folds it."""
+    """Parse a cursor name, folding its case as PostgreSQL does."""
     lexeme = words.next
     name = words.name()
     return name.lower() if lexeme is not None and lexeme.kind is Kind.WORD else name

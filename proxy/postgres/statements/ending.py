@@ -1,4 +1,4 @@
-"""DISCARD, DEALLOCATE, LISTEN and their like, and BEGIN, COMMIT and ROLLBACK where PostgreSQL only warns."""
+"""This module implements DISCARD, DEALLOCATE and LISTEN, and warns of a misplaced BEGIN, COMMIT or ROLLBACK."""
 
 from __future__ import annotations
 
@@ -20,10 +20,11 @@ _NOTHING_OPEN = Notice("there is no transaction in progress", sqlstate="25P01", 
 
 
 def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Statement | None:
-    """BEGIN inside a transaction, or its end outside, for which PostgreSQL has warnings; None for all others.
+    """Return a statement that handles BEGIN inside a transaction or COMMIT or ROLLBACK outside one, or else None.
 
-    is_implicit: the open transaction was not begun by the client. BEGIN makes it the client's. Raises ProgrammingError
-    for savepoints in it, and OperationalError 25P02.
+    PostgreSQL only warns in these cases. `is_implicit` means that the client did not begin the open transaction; BEGIN
+    then makes it explicit. Raises ProgrammingError for savepoints in an implicit transaction, and OperationalError
+    25P02.
     """
     verb, goes_back, is_bare = _first_words(sql)
     if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or goes_back):
@@ -50,7 +51,7 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
 
 @by_text
 def _first_words(sql: str) -> tuple[str, bool, bool]:
-    """The verb, whether TO follows it, and whether nothing does."""
+    """Return the verb, whether TO follows it, and whether nothing follows it."""
     words = Words(sql, "")
     verb = words.name().upper()
     words.take_one("TRANSACTION", "WORK")
@@ -59,12 +60,12 @@ def _first_words(sql: str) -> tuple[str, bool, bool]:
 
 
 def begins_or_ends(sql: str) -> bool:
-    """Whether a statement about transactions begins one or ends one: behind it, what is open is the client's."""
+    """Return whether a statement begins or ends a transaction, so that no implicit one remains after it."""
     return _first_words(sql)[0] in ("BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "PREPARE")
 
 
 def find_discard(state: ClientState, sql: str) -> Statement:
-    """DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY. Raises ProgrammingError."""
+    """Parse DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY. Raises ProgrammingError."""
     words = Words(sql, "DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY")
     words.expect("DISCARD")
     what = words.take_one("ALL", "PLANS", "SEQUENCES", "TEMP", "TEMPORARY")
@@ -80,7 +81,7 @@ def find_discard(state: ClientState, sql: str) -> Statement:
 
 
 def find_deallocate(state: ClientState, sql: str) -> Statement | None:
-    """DEALLOCATE of what the client prepared by its protocol, or of all; None if it is the engine's alone."""
+    """Parse DEALLOCATE of ALL or of a protocol-level statement. Return None if the engine handles the name."""
     words = Words(sql, "DEALLOCATE [PREPARE] name, or DEALLOCATE ALL")
     words.expect("DEALLOCATE")
     words.take("PREPARE")
@@ -99,7 +100,7 @@ def find_deallocate(state: ClientState, sql: str) -> Statement | None:
 
 
 def find_listen(state: ClientState, sql: str) -> Statement:
-    """LISTEN and NOTIFY, which duckraft does not have, and UNLISTEN, which is done. Raises NotSupportedError."""
+    """Return a no-op for UNLISTEN. Raises NotSupportedError for LISTEN and NOTIFY."""
     verb = Words(sql, "").name().upper()
     if verb == "UNLISTEN":
         return Change("UNLISTEN", state.check_usable)
@@ -109,7 +110,7 @@ def find_listen(state: ClientState, sql: str) -> Statement:
 
 
 def deallocate_all(state: ClientState) -> None:
-    """Forget what was prepared, by the protocol or by PREPARE. Raises errors.Error."""
+    """Deallocate all statements prepared through the protocol or by PREPARE. Raises errors.Error."""
     state.check_usable()
     state.statements.clear()
     for name in list(state.session.context.prepared):

@@ -33,9 +33,9 @@ _FINDERS: dict[str, Callable[[ClientState, str], Statement | None]] = {
 
 
 def find(state: ClientState, sql: str) -> Statement | None:
-    """PostgreSQL's own statement in `sql`, one statement's text; None for one that is the engine's.
+    """Return the handler of a PostgreSQL-specific statement, or None if the engine executes `sql` itself.
 
-    It costs a microsecond for most others. Raises errors.Error for one that is misspelt, or that duckraft lacks.
+    Returning None usually takes about a microsecond. Raises errors.Error for a malformed or unsupported statement.
     """
     first = first_word(sql)
     if first in _FINDERS:

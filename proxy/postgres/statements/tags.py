@@ -1,4 +1,4 @@
-"""What CommandComplete says of a statement: PostgreSQL's command tags."""
+"""This module builds the PostgreSQL command tags that CommandComplete reports."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from duckraft.engine.gateway.results.result import Result
 
 _COUNTING = frozenset({"SELECT", "FETCH"})
 _NOT_POSTGRESQLS = frozenset({"PRAGMA", "CALL", "EXECUTE"})
-"""Tags of DuckDB's statements that answer with rows: to PostgreSQL's clients that is a SELECT."""
+"""When these DuckDB statements return rows, they are reported as SELECT."""
 
 
 def tag(result: Result, sent: int) -> str:
-    """The tag of a statement that ran to its end. sent: how many rows the client was sent."""
+    """Return the command tag of a finished statement that sent the client `sent` rows."""
     name = result.tag
     if name == "TRUNCATE":
         return "TRUNCATE TABLE"
@@ -22,6 +22,6 @@ def tag(result: Result, sent: int) -> str:
 
 
 def tag_of_no_rows(result: Result) -> str:
-    """The tag of a statement with rows that is asked for more when all were sent."""
+    """Return the command tag for executing a portal again after all its rows were sent."""
     told = tag(result, 0)
     return f"{told.rstrip(digits)}0" if told[-1:].isdigit() else told

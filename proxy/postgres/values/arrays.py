@@ -1,8 +1,7 @@
-"""Arrays as PostgreSQL writes and reads them, in text and binary.
+"""This module encodes and parses PostgreSQL arrays in text and binary format.
 
-Promises: reading takes what writing gives, with any values and dimensions; what is read is checked before memory is
-taken for it.
-Leaves to others: the values in them, which come and go as text or bytes.
+Arrays round-trip with any values and dimensions. Input is validated before memory is allocated for it. The caller
+encodes and decodes the elements.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ _ESCAPED = re.compile(rb"\\(.)", re.DOTALL)
 
 
 def array_text(value: Sequence[Any], element: Callable[[Any], bytes], dimensions: int = 1) -> bytes:
-    """An array such as `{1,NULL,"a b"}`. element: the text of a value that is not NULL."""
+    """Encode an array as text such as `{1,NULL,"a b"}`. `element` encodes each non-NULL value."""
     shape(value, dimensions)
     return _nested_text(value, element, dimensions)
 
@@ -33,7 +32,7 @@ def array_text(value: Sequence[Any], element: Callable[[Any], bytes], dimensions
 def array_binary(
     value: Sequence[Any], element: Callable[[Any], bytes], element_oid: int, dimensions: int = 1
 ) -> bytes:
-    """An array with its dimensions ahead. element: the binary form of a value that is not NULL."""
+    """Encode an array in binary format. `element` encodes each non-NULL value."""
     lengths = shape(value, dimensions)
     items = list(_flat(value, dimensions))
     parts = [
@@ -50,7 +49,7 @@ def array_binary(
 
 
 def shape(value: Sequence[Any], dimensions: int) -> tuple[int, ...]:
-    """How long an array is in each dimension; empty if it has no values. Raises DataError if a row of it is NULL."""
+    """Return an array's length in each dimension, or () if it is empty. Raises DataError for a NULL subarray."""
     lengths: list[int] = []
     rows: list[Any] = [value]
     for _ in range(dimensions):
@@ -68,7 +67,7 @@ def shape(value: Sequence[Any], dimensions: int) -> tuple[int, ...]:
 
 
 def parse_array_text(data: bytes) -> list[Any]:
-    """The values of an array's text: bytes, None, and lists of them. Raises ValueError."""
+    """Parse an array literal into nested lists of bytes and None. Raises ValueError."""
     found = _DIMENSIONS.match(data)
     at = found.end() if found else 0
     data = data.strip()[at:] if not found else data[at:].strip()
@@ -114,7 +113,7 @@ def parse_array_text(data: bytes) -> list[Any]:
 
 
 def parse_array_binary(data: bytes) -> tuple[int, list[Any]]:
-    """The OID of the values' type, and the values as in `parse_array_text`. Raises ValueError, struct.error."""
+    """Parse a binary array into its element OID and nested lists of values. Raises ValueError, struct.error."""
     count, has_nulls, element_oid = struct.unpack_from("!iiI", data)
     if not 0 <= count <= _MAX_DIMENSIONS or has_nulls not in (0, 1):
         raise ValueError("invalid array header")
@@ -167,12 +166,12 @@ def _item(data: bytes, at: int) -> tuple[bytes | None, int]:
         return _ESCAPED.sub(rb"\1", found[1]), found.end()
     plain = found[2].rstrip()
     if plain.endswith(b"\\"):
-        plain += b" "  # Which was escaped.
+        plain += b" "  # Restore the escaped space that was stripped.
     return None if plain.upper() == b"NULL" else _ESCAPED.sub(rb"\1", plain), found.end()
 
 
 def _check_rectangular(value: list[Any]) -> None:
-    """Raise ValueError unless every row has as many values, and as deep, as those beside it."""
+    """Raise ValueError unless sibling subarrays all have the same length and depth."""
     rows = [item for item in value if isinstance(item, list)]
     if rows and (len(rows) != len(value) or len({len(row) for row in rows}) > 1):
         raise ValueError("subarrays have different lengths")

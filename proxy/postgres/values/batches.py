@@ -1,4 +1,4 @@
-"""A batch of Arrow's rows as messages of PostgreSQL's protocol, joined by Arrow and not row by row."""
+"""This module encodes an Arrow batch as DataRow messages with vectorized operations."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from .framing import checked
 from .scalars import Encoder
 
 pc: Any = pyarrow.compute
-"""Its functions are made when it is imported, which no type checker sees."""
+"""The functions of this module are generated on import, so type checkers cannot see them."""
 
 _HEAD = np.dtype([("kind", "S1"), ("length", ">i4"), ("count", "S2")])
 
@@ -26,7 +26,7 @@ def batch_messages(
     encoders: Sequence[Encoder],
     count: bytes,
 ) -> bytes:
-    """A DataRow for each row. kinds: the columns' DuckDB types. count: of the columns, as the message has it."""
+    """Encode one DataRow per row. `kinds` are the DuckDB types, and `count` is the encoded column count."""
     size = batch.num_rows
     if not size:
         return b""

@@ -1,8 +1,8 @@
-"""Columns of Arrow as PostgreSQL's text or binary format, all values of a batch at once where Arrow can.
+"""This module encodes Arrow columns in PostgreSQL's text or binary format, vectorized where possible.
 
-Promises: the same bytes as `scalars.py` makes of each value; the values of which Arrow's own text differs from
-PostgreSQL's (numbers with an exponent, years beyond 9999, infinite dates) are written one by one.
-Leaves to others: types that lose something on their way to Arrow (`rows.takes_arrow`).
+The output is byte for byte that of `scalars.py`. Values that Arrow formats differently from PostgreSQL (numbers with an
+exponent, years after 9999, infinite dates) are encoded one by one. `rows.takes_arrow` handles types that lose
+information in Arrow.
 """
 
 from __future__ import annotations
@@ -24,55 +24,55 @@ from .scalars import TEXT, Encoder
 
 _string_to_tzinfo: Any = getattr(pa, "lib").string_to_tzinfo  # noqa: B009  (no type checker sees it)
 pc: Any = pyarrow.compute
-"""Its functions are made when it is imported, which no type checker sees."""
+"""The functions of this module are generated on import, so type checkers cannot see them."""
 
 Texts: TypeAlias = Any
-"""A pyarrow.LargeBinaryArray: the bytes of each value, null for NULL."""
+"""This is a pyarrow.LargeBinaryArray of encoded values, with nulls for NULL."""
 
 _FIRST_DAY, _LAST_DAY = -719_162, 2_932_896
-"""From 0001-01-01 to 9999-12-31."""
+"""These are 0001-01-01 and 9999-12-31, in days since 1970."""
 _PER_SECOND = {"s": 1, "ms": 1_000, "us": 1_000_000, "ns": 1_000_000_000}
 _POSTGRES_EPOCH_DAYS = 10_957
 _LARGEST_PLAIN, _SMALLEST_PLAIN = {64: 1e9, 32: 1e5}, 1e-4
-"""Between these Arrow writes numbers without an exponent, as PostgreSQL does."""
+"""Between these bounds, Arrow formats numbers without an exponent, as PostgreSQL does."""
 
 
 def column_text(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
-    """A column in text format. kind: its DuckDB type. encoder: of the same type, for single values."""
+    """Encode a column of DuckDB type `kind` in text format. `encoder` is the per-value fallback."""
     fast = _fast_text(array, kind)
     return _one_by_one(array, kind, encoder) if fast is None else pc.cast(fast, pa.large_binary())
 
 
 def column_binary(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
-    """A column in binary format; otherwise as `column_text`."""
+    """Encode a column of DuckDB type `kind` in binary format. `encoder` is the per-value fallback."""
     fast = _fast_binary(array, kind)
     return _one_by_one(array, kind, encoder) if fast is None else fast
 
 
-# Arrow's own ways from and to Python's values (`pa.scalar`, `pa.array`, `to_numpy`) import pandas where there is one.
+# These helpers avoid `pa.scalar`, `pa.array` and `to_numpy`, which import pandas if it is installed.
 
 
 def fixed_width(data: npt.NDArray[Any]) -> Texts:
-    """The items of an array of numpy's as values, each as wide as an item."""
+    """Return a binary array whose values are the raw bytes of each item of a NumPy array."""
     offsets = np.arange(0, (len(data) + 1) * data.itemsize, data.itemsize, dtype=np.int64)
     return _of_buffers(offsets, np.ascontiguousarray(data))
 
 
 def texts_of(values: Sequence[bytes]) -> Texts:
-    """An array of texts."""
+    """Build a binary array from byte strings."""
     offsets = np.zeros(len(values) + 1, np.int64)
     np.cumsum(np.fromiter(map(len, values), np.int64, len(values)), out=offsets[1:])
     return _of_buffers(offsets, b"".join(values))
 
 
 def numbers_of(array: pa.Array) -> npt.NDArray[Any]:
-    """The numbers of a column of a fixed width; any for NULL."""
+    """Return a NumPy view of a fixed-width column. The values at NULL positions are arbitrary."""
     kind = np.dtype(array.type.to_pandas_dtype())
     return np.frombuffer(array.buffers()[1] or b"", kind)[array.offset : array.offset + len(array)]
 
 
 def valid_of(array: pa.Array) -> npt.NDArray[np.bool_]:
-    """Where values are not NULL."""
+    """Return the mask of the non-NULL values."""
     return numbers_of(pc.cast(pc.is_valid(array), pa.uint8())).astype(np.bool_)
 
 
@@ -82,7 +82,7 @@ def _of_buffers(offsets: npt.NDArray[np.int64], data: Any) -> Texts:
 
 
 def _with_nulls(made: Texts, array: pa.Array) -> Texts:
-    """The texts, but null where a column is."""
+    """Return `made` with a null wherever `array` is null."""
     return pc.if_else(pc.is_valid(array), made, _NULL) if array.null_count else made
 
 
@@ -92,7 +92,7 @@ def _one_by_one(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
     if not kinds.is_union(array.type):
         return _with_nulls(made, array)
     valid = fixed_width(np.array([value is not None for value in values], np.uint8))
-    return pc.if_else(pc.equal(valid, _ONE), made, _NULL)  # Only its members know what is NULL.
+    return pc.if_else(pc.equal(valid, _ONE), made, _NULL)  # Only a union's members record NULLs.
 
 
 NOTHING = texts_of([b""])[0]
@@ -101,7 +101,7 @@ _TRUE, _FALSE, _NULL = texts_of([b"t"])[0], texts_of([b"f"])[0], pa.nulls(1, pa.
 
 
 def _fast_text(array: pa.Array, kind: str) -> pa.Array | None:
-    """The texts; None if they must be written one by one."""
+    """Encode a column as text in bulk, or return None if its values must be encoded one by one."""
     what = array.type
     if kind == "VARIANT":
         return None
@@ -128,7 +128,7 @@ def _fast_text(array: pa.Array, kind: str) -> pa.Array | None:
         return _without_zeros(_to_microseconds(pc.cast(array, pa.large_string()), array))
     if kinds.is_timestamp(what):
         day = 86_400 * _PER_SECOND[what.unit]
-        # A day less on either side, where the clock of the zone may show another year.
+        # Narrow the range by a day on each side, because local time may fall in another year.
         bounds = max((_FIRST_DAY + 1) * day, -(1 << 63) + day), min(_LAST_DAY * day, (1 << 63) - day)
         if _is_within(array.view(pa.int64()), *bounds):
             return _timestamp_texts(array)
@@ -153,7 +153,7 @@ def _timestamp_texts(array: pa.Array) -> pa.Array:
 
 
 def _to_microseconds(text: pa.Array, array: pa.Array) -> pa.Array:
-    """Without the nanoseconds, which PostgreSQL does not have."""
+    """Cut off the nanosecond digits, which PostgreSQL does not support."""
     return pc.utf8_slice_codeunits(text, 0, -3) if array.type.unit == "ns" else text
 
 
@@ -162,7 +162,7 @@ def _without_zeros(text: pa.Array) -> pa.Array:
 
 
 def _fast_binary(array: pa.Array, kind: str) -> Texts | None:
-    """The bytes; None if they must be written one by one."""
+    """Encode a column as binary in bulk, or return None if its values must be encoded one by one."""
     what = array.type
     width = _INTEGERS.get(kind)
     if width is not None:
@@ -191,7 +191,7 @@ def _fast_binary(array: pa.Array, kind: str) -> Texts | None:
 
 
 _READ_AGAIN = frozenset({"UUID", "TIME WITH TIME ZONE", "VARIANT", "JSONB"})
-"""Types that come as texts, and have another binary form."""
+"""These types arrive as strings, but their binary format is not that text."""
 _INTEGERS = {
     "TINYINT": ">i2",
     "UTINYINT": ">i2",
@@ -210,21 +210,21 @@ def _is_within(array: pa.Array, low: int, high: int) -> bool:
 
 
 def _is_plain(array: pa.Array) -> bool:
-    """Whether Arrow writes these floating-point numbers as PostgreSQL does."""
+    """Return whether Arrow formats these floating-point numbers as PostgreSQL does."""
     size = np.abs(numbers_of(array))
     plain = (size >= _SMALLEST_PLAIN) & (size < _LARGEST_PLAIN[array.type.bit_width])
     return bool(np.all(plain | (size == 0)))
 
 
 def values_of(array: pa.Array, kind: str) -> list[Any]:
-    """The values of a column as `scalars.py` takes them; those of structs and maps as JSON has them."""
+    """Convert a column to the Python values that `scalars.py` accepts, or to JSON values for structs and maps."""
     what = array.type
-    if kind == "VARIANT":  # It is a text of JSON.
+    if kind == "VARIANT":  # A VARIANT arrives as JSON text.
         return [None if one is None else json.loads(one, parse_float=Decimal) for one in array.to_pylist()]
     for fits, read in _READERS:
         if fits(what):
             return read(array, kind)
-    # Only inside of a struct is a number of any size found by its type in Arrow.
+    # Only inside a struct, where `kind` is unknown, is a BIGNUM recognized by its Arrow type.
     stored = _STORED.get("BIGNUM" if isinstance(array, pa.ExtensionArray) and not kind else kind)
     if stored is not None:
         return [None if one is None else stored(one) for one in _plain(array)]
@@ -273,7 +273,7 @@ def _of_intervals(array: pa.Array, _: str) -> list[Any]:
 def _of_hugeints(array: pa.Array, kind: str) -> list[Any]:
     if kind not in ("HUGEINT", "UHUGEINT"):
         return _plain(array)
-    # Arrow has them as decimals of 38 digits, and they may have 39.
+    # Arrow types these as 38-digit decimals, but they may have 39 digits.
     data, signed = array.buffers()[1].to_pybytes(), kind == "HUGEINT"
     return [
         int.from_bytes(data[at * 16 : at * 16 + 16], "little", signed=signed) if is_valid else None
@@ -317,7 +317,7 @@ def _of_maps(array: pa.Array, _: str) -> list[Any]:
 
 
 def _for_json(array: pa.Array) -> list[Any]:
-    """The values inside of a struct or a map: moments are texts already."""
+    """Convert the values inside a struct or map for JSON, formatting temporal values as text."""
     what = array.type
     if kinds.is_list(what) or kinds.is_fixed_size_list(what) or kinds.is_large_list(what):
         items = iter(_for_json(array.flatten()))
@@ -346,7 +346,7 @@ def _bits(data: bytes) -> str:
 
 
 _STORED: dict[str, Callable[[bytes], Any]] = {"BIGNUM": _bignum, "BIT": _bits}
-"""By the DuckDB type, what reads the bytes as which its values come."""
+"""This maps each DuckDB type that arrives as raw bytes to its decoder."""
 
 _READERS: tuple[tuple[Callable[[pa.DataType], bool], Callable[[pa.Array, str], list[Any]]], ...] = (
     (kinds.is_date32, _of_dates),

@@ -1,9 +1,8 @@
-"""Parameters that clients send, in text or binary format, as values that DuckDB's client binds with the same meaning.
+"""This module decodes text and binary parameters into values that DuckDB's client binds with the same meaning.
 
-Promises: every type that results have is read in both formats; what cannot be read raises DataError 22P02 (text),
-22P03 (binary), 22003 or 22007; nothing is read as something else in silence.
-Leaves to others: which type a parameter has (`backend.py`). A moment that Python does not have, and an interval with
-months, is a typed value of DuckDB's.
+Every type that can occur in a result is accepted in both formats. Invalid input raises DataError 22P02 (text), 22P03
+(binary), 22003 or 22007, and is never silently reinterpreted. Intervals, and dates and times that Python cannot
+represent, become typed DuckDB values. `backend.py` supplies each parameter's type.
 """
 
 from __future__ import annotations
@@ -35,28 +34,28 @@ _POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * moments.DAY_US
 _MAX_DIGITS = 38
 _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
-"""What takes an integer that no DECIMAL has room for. Beyond these it is a BIGNUM."""
+"""These types hold integers too large for DECIMAL. Still larger integers become BIGNUM."""
 
 _T = TypeVar("_T")
 
 _TRUE, _FALSE = ("true", "yes", "on", "1"), ("false", "no", "off", "0")
 _FLAGS = re.ASCII | re.IGNORECASE
-"""Digits are 0 to 9, not what Unicode has besides."""
+"""Only the ASCII digits count as digits."""
 _INTEGER = re.compile(r"[+-]?\d{1,40}", re.ASCII)
 _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
 _FLOAT = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[+-]?inf(?:inity)?|nan", _FLAGS)
 _NUMERIC = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d{1,5})?|nan|[+-]?inf(?:inity)?", _FLAGS)
 _BITS = re.compile(r"[01]*")
 _TOO_FINE = re.compile(r":\d{2}\.\d{6}\d*[1-9]")
-"""More digits than microseconds have."""
+"""This matches a time with sub-microsecond precision."""
 
 
 def decode(value: bytes, oid: int, code: int) -> Any:
-    """A parameter that is not NULL. oid: of its type, 0 for one that is not known. code: 0 for text, 1 for binary.
+    """Decode a non-NULL parameter. Raises errors.Error.
 
-    Raises errors.Error.
+    `oid` is its type, or 0 if unknown. `code` is 0 for text and 1 for binary.
     """
-    if not code and oid in _RANGES and _PLAIN_INTEGER(value):  # Most parameters are.
+    if not code and oid in _RANGES and _PLAIN_INTEGER(value):  # This is the most common case.
         low, high = _RANGES[oid]
         if low <= (number := int(value)) <= high:
             return number
@@ -93,7 +92,8 @@ def _scalar(value: bytes, oid: int, code: int) -> Any:
 def _array(value: bytes, element: int, code: int) -> Any:
     if code:
         inner, items = parse_array_binary(value)
-        is_own = element == types.TEXT and by_oid(inner) is None  # An enum, whose labels are texts.
+        # An unknown OID is an enum, with text labels.
+        is_own = element == types.TEXT and by_oid(inner) is None
         if items and inner != element and not is_own:
             raise ValueError(f"unexpected element type OID {inner}")
     else:
@@ -110,20 +110,20 @@ def _deep(items: list[Any], read: Callable[[bytes], Any]) -> list[Any]:
 
 @dataclass(frozen=True, slots=True)
 class _Typed:
-    """A value that Python does not have. text, kind: as DuckDB reads it."""
+    """A `_Typed` is a value that Python cannot represent, given as DuckDB's text and type name."""
 
     text: str
     kind: str
 
 
 def _bound(value: Any) -> Any:
-    """A value as DuckDB's client takes it."""
+    """Convert a decoded value to a form that DuckDB's client can bind."""
     if isinstance(value, _Typed):
         return typed_value(value.text, value.kind)
     if isinstance(value, list) and (
         kinds := {item.kind for item in _flat(value) if isinstance(item, _Typed)}
     ):
-        # Of typed values the client makes no list, but of texts one of any type.
+        # DuckDB's client cannot bind a list of typed values, but can cast a list of strings to any type.
         return typed_value(_texts(value), kinds.pop() + "[]" * _depth(value))
     return value
 
@@ -153,7 +153,7 @@ def _depth(items: list[Any]) -> int:
     return 1 + (_depth(items[0]) if items and isinstance(items[0], list) else 0)
 
 
-# What both formats share.
+# Helpers for both formats.
 
 
 def _integer(value: int, oid: int) -> int:
@@ -181,7 +181,10 @@ def _numeric(value: Decimal) -> Decimal | float | _Typed:
 
 
 def _json(text: str) -> str | _Typed:
-    """A document, of which DuckDB makes structs and maps as well; what is no JSON may be one in its own words."""
+    """Tag a JSON object or array as JSON, which DuckDB can also cast to structs and maps.
+
+    Other text is returned unchanged, since it may be a literal in DuckDB's own syntax.
+    """
     if text[:1] not in ("{", "["):
         return text
     try:
@@ -217,18 +220,18 @@ def _time(micros: int) -> Any:
 
 def _timetz(micros: int, offset: int) -> Any:
     _time(micros)
-    # DuckDB's client takes no time of Python's that is behind UTC.
+    # DuckDB's client rejects a Python time with a negative UTC offset.
     return _Typed(moments.time_text(micros) + moments.offset_text(offset), "TIME WITH TIME ZONE")
 
 
 def _interval(value: moments.Interval) -> Any:
-    # Of Python's timedelta DuckDB makes one without months, and with other days.
+    # A Python timedelta would lose the months and change the number of days.
     months, days, micros = value
     return _Typed(f"{months} months {days} days {micros} microseconds", "INTERVAL")
 
 
 def _duck(text: str) -> str:
-    """A moment's text as DuckDB reads it."""
+    """Convert the BC notation of a date or timestamp from PostgreSQL's to DuckDB's."""
     if not text.endswith(" BC"):
         return text
     day, space, clock = text.removesuffix(" BC").partition(" ")
@@ -294,14 +297,14 @@ def _text_date(text: str) -> Any:
 def _text_timestamp(text: str) -> Any:
     if _TOO_FINE.search(text):
         return _Typed(text, "TIMESTAMP_NS")
-    # As PostgreSQL does, the offset is passed over.
+    # The offset is ignored, as in PostgreSQL.
     return _timestamp(_parsed(moments.parse_timestamp(text), "timestamp", text)[0])
 
 
 def _text_timestamptz(text: str) -> Any:
     clock, offset = _parsed(moments.parse_timestamp(text), "timestamp with time zone", text)
     if offset is None:
-        return _timestamp(clock)  # DuckDB takes it as the clock of the session's zone.
+        return _timestamp(clock)  # DuckDB interprets it in the session's time zone.
     return _timestamptz(clock - offset * moments.SECOND_US)
 
 
@@ -415,7 +418,7 @@ _TEXT: dict[int, Callable[[str], Any]] = {
     types.JSON: _json,
     types.JSONB: _json,
 }
-"""By OID; those that are not here are texts."""
+"""These are the text decoders by OID. Values of other types stay strings."""
 
 _BINARY: dict[int, Callable[[bytes], Any]] = {
     types.BOOL: _binary_bool,
@@ -442,7 +445,7 @@ _BINARY: dict[int, Callable[[bytes], Any]] = {
 
 
 def _name(oid: int) -> str:
-    """The name of a type in SQL."""
+    """Return the SQL name of a type."""
     known = by_oid(oid)
     if known is None:
         return "text"

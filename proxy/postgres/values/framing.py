@@ -1,4 +1,4 @@
-"""How long a message may be."""
+"""This module enforces the size limit of a row message."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _MAX_MESSAGE_BYTES = (1 << 30) - 1
 
 
 def checked(length: int) -> int:
-    """The length of a message. Raises OperationalError 54000 if clients do not take one so long."""
+    """Return `length`, or raise OperationalError 54000 if clients would not accept so long a message."""
     if length > _MAX_MESSAGE_BYTES:
         raise OperationalError(
             f"a row of {length} bytes is too long for one message",

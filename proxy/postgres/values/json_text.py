@@ -1,4 +1,4 @@
-"""Structs, maps, unions and lists of lists as JSON, as exact as their values are."""
+"""This module encodes structs, maps, unions and nested lists as JSON without losing precision."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from .scalars import any_text
 
 
 class Pairs(list[tuple[Any, Any]]):
-    """A map, whose keys need not be such as Python's."""
+    """`Pairs` represents a map whose keys need not be hashable."""
 
 
 def json_text(value: Any) -> str:
-    """JSON of a value of Python's: numbers with all their digits; what JSON has no form for is its text."""
+    """Encode a Python value as JSON. Numbers keep all digits, and values that JSON lacks become strings."""
     if value is None:
         return "null"
     if isinstance(value, bool):

@@ -1,11 +1,11 @@
-"""Dates, times and intervals as PostgreSQL writes them, over the whole range that DuckDB has.
+"""This module formats and parses dates, times and intervals as PostgreSQL does, over DuckDB's full range.
 
-A moment is a whole number as DuckDB keeps it: a date days since 1970-01-01, a timestamp microseconds since then (UTC
-where it has a time zone), a time microseconds since midnight. An interval is (months, days, microseconds).
-Promises: ISO dates, `infinity`, years before Christ with ` BC`, intervals in the style `postgres`; reading takes what
-writing gives, and the ISO 8601 forms.
-PostgreSQL's moments have microseconds: the nanoseconds of TIMESTAMP_NS and TIME_NS are cut off, as in DuckDB's client.
-Leaves to others: texts in other forms, which are DuckDB's to read (`decoding.py`).
+Values are integers, as in DuckDB. A date is days since 1970-01-01, a timestamp is microseconds since then (in UTC if it
+has a time zone), and a time is microseconds since midnight. An interval is (months, days, microseconds).
+
+Output uses ISO dates, `infinity`, the suffix ` BC`, and the `postgres` interval style. The parsers accept that output
+and the ISO 8601 forms, and return None for other forms, which `decoding.py` rejects. PostgreSQL has microsecond
+precision, so the nanoseconds of TIMESTAMP_NS and TIME_NS are truncated, as in DuckDB's client.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ import re
 from datetime import UTC, date, datetime, time, timedelta, tzinfo
 
 Interval = tuple[int, int, int]
-"""Months, days, microseconds."""
+"""An interval is (months, days, microseconds)."""
 
 SECOND_US = 1_000_000
 DAY_US = 86_400 * SECOND_US
@@ -24,13 +24,13 @@ INFINITE_US = (1 << 63) - 1
 _EPOCH_ORDINAL = date(1970, 1, 1).toordinal()
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 _CYCLE_DAYS, _CYCLE_YEARS = 146_097, 400
-"""After so many days and years the calendar is the same."""
+"""The Gregorian calendar repeats after this many days and years."""
 _FIRST_US, _LAST_US = -(_EPOCH_ORDINAL - 1) * DAY_US, (date.max.toordinal() + 1 - _EPOCH_ORDINAL) * DAY_US - 1
 _MICROSECOND = timedelta(microseconds=1)
 
 
 def date_text(days: int) -> str:
-    """A date."""
+    """Format a date given in days since 1970."""
     if abs(days) == INFINITE_DAYS:
         return "infinity" if days > 0 else "-infinity"
     year, rest = _civil(days)
@@ -38,7 +38,7 @@ def date_text(days: int) -> str:
 
 
 def timestamp_text(micros: int, suffix: str = "") -> str:
-    """A timestamp. suffix: stands behind the time, such as its offset from UTC."""
+    """Format a timestamp. `suffix`, such as a UTC offset, is placed after the time."""
     if abs(micros) == INFINITE_US:
         return "infinity" if micros > 0 else "-infinity"
     days, rest = divmod(micros, DAY_US)
@@ -47,7 +47,7 @@ def timestamp_text(micros: int, suffix: str = "") -> str:
 
 
 def timestamptz_text(micros: int, zone: tzinfo) -> str:
-    """A timestamp with time zone, as clocks in a zone show it."""
+    """Format a timestamp with time zone as local time in `zone`."""
     if abs(micros) == INFINITE_US:
         return timestamp_text(micros)
     offset = _offset_us(micros, zone)
@@ -55,7 +55,7 @@ def timestamptz_text(micros: int, zone: tzinfo) -> str:
 
 
 def time_text(micros: int) -> str:
-    """A time of day; 24:00:00 is one."""
+    """Format a time of day, which may be 24:00:00."""
     seconds, fraction = divmod(micros, SECOND_US)
     minutes, seconds = divmod(seconds, 60)
     text = f"{minutes // 60:02d}:{minutes % 60:02d}:{seconds:02d}"
@@ -63,7 +63,7 @@ def time_text(micros: int) -> str:
 
 
 def offset_text(seconds: int) -> str:
-    """How far clocks are ahead of UTC: `+02`, `+05:30`, `-00:01:15`."""
+    """Format a UTC offset, such as `+02`, `+05:30` or `-00:01:15`."""
     minutes, left = divmod(abs(seconds), 60)
     text = f"{'-' if seconds < 0 else '+'}{minutes // 60:02d}"
     if minutes % 60 or left:
@@ -72,7 +72,7 @@ def offset_text(seconds: int) -> str:
 
 
 def interval_text(interval: Interval) -> str:
-    """An interval such as `1 year 2 mons -3 days +04:05:06.7`."""
+    """Format an interval in the `postgres` style, such as `1 year 2 mons -3 days +04:05:06.7`."""
     months, days, micros = interval
     years, months = _divided(months, 12)
     parts: list[str] = []
@@ -89,7 +89,7 @@ def interval_text(interval: Interval) -> str:
 
 
 def iso_interval_text(interval: Interval) -> str:
-    """An interval such as `P1Y2M-3DT4H5M6.7S`."""
+    """Format an interval in the ISO 8601 style, such as `P1Y2M-3DT4H5M6.7S`."""
     months, days, micros = interval
     minutes, micros = _divided(micros, 60_000_000)
     seconds = f"{'-' * (micros < 0)}{abs(micros) // 1_000_000}.{abs(micros) % 1_000_000:06d}".rstrip(
@@ -104,19 +104,19 @@ def iso_interval_text(interval: Interval) -> str:
 
 
 def _divided(number: int, by: int) -> tuple[int, int]:
-    """Quotient and remainder, both with the sign of the number."""
+    """Return the quotient and remainder, both with the sign of `number`."""
     whole, rest = divmod(abs(number), by)
     return (whole, rest) if number >= 0 else (-whole, -rest)
 
 
 def micros_of(moment: datetime) -> int:
-    """A timestamp of Python's."""
+    """Convert a datetime to microseconds since 1970, treating a naive one as UTC."""
     aware = moment if moment.tzinfo is not None else moment.replace(tzinfo=UTC)
     return (aware - _EPOCH) // _MICROSECOND
 
 
 def datetime_of(micros: int, zone: tzinfo | None = None) -> datetime | None:
-    """A timestamp for Python; None if it has no such. zone: None for one without."""
+    """Convert microseconds since 1970 to a datetime labeled with `zone`, or None if out of Python's range."""
     if not _FIRST_US <= micros <= _LAST_US:
         return None
     moment = _EPOCH + timedelta(microseconds=micros)
@@ -124,18 +124,18 @@ def datetime_of(micros: int, zone: tzinfo | None = None) -> datetime | None:
 
 
 def days_of(day: date) -> int:
-    """A date of Python's."""
+    """Convert a date to days since 1970."""
     return day.toordinal() - _EPOCH_ORDINAL
 
 
 def date_of(days: int) -> date | None:
-    """A date for Python; None if it has no such."""
+    """Convert days since 1970 to a date, or None if out of Python's range."""
     ordinal = days + _EPOCH_ORDINAL
     return date.fromordinal(ordinal) if 1 <= ordinal <= date.max.toordinal() else None
 
 
 def time_micros(value: time) -> int:
-    """A time of day of Python's, without its zone."""
+    """Convert a time to microseconds since midnight, ignoring its zone."""
     return ((value.hour * 60 + value.minute) * 60 + value.second) * SECOND_US + value.microsecond
 
 
@@ -144,7 +144,7 @@ _TIME = r"(?P<hour>\d{1,2}):(?P<minute>\d{2})(?::(?P<second>\d{2})(?:\.(?P<fract
 _OFFSET = r"\s?(?P<offset>Z|(?P<sign>[+-])(?P<hours>\d{2})(?::?(?P<minutes>\d{2}))?(?::?(?P<seconds>\d{2}))?)"
 _ERA = r"(?P<era>\ (?:BC|AD))?"
 _FLAGS = re.ASCII | re.IGNORECASE
-"""Digits are 0 to 9, not what Unicode has besides."""
+"""Only the ASCII digits count as digits."""
 _A_DATE = re.compile(rf"{_DATE}(?:{_OFFSET})?{_ERA}", _FLAGS)  # JDBC sends `2026-11-24 +00`.
 _A_TIME = re.compile(rf"{_TIME}(?:{_OFFSET})?", _FLAGS)
 _A_TIMESTAMP = re.compile(rf"{_DATE}(?:[T\ ]{_TIME}(?:{_OFFSET})?)?{_ERA}", _FLAGS)
@@ -152,7 +152,7 @@ _INFINITE = {"infinity": 1, "+infinity": 1, "-infinity": -1}
 
 
 def parse_date(text: str) -> int | None:
-    """A date; None if the text is not of a form that is known here. Raises ValueError if there is no such day."""
+    """Parse a date, or return None for an unknown format. Raises ValueError if the day does not exist."""
     text = text.strip()
     if text.lower() in _INFINITE:
         return _INFINITE[text.lower()] * INFINITE_DAYS
@@ -161,9 +161,9 @@ def parse_date(text: str) -> int | None:
 
 
 def parse_timestamp(text: str) -> tuple[int, int | None] | None:
-    """A timestamp as its clock shows it, and its offset from UTC in seconds, if it has one.
+    """Parse a timestamp into its local time and its UTC offset in seconds, which is None if absent.
 
-    None if the text is not of a form that is known here. Raises ValueError if there is no such moment.
+    Return None for an unknown format. Raises ValueError if the date or time does not exist.
     """
     text = text.strip()
     if text.lower() in _INFINITE:
@@ -175,7 +175,7 @@ def parse_timestamp(text: str) -> tuple[int, int | None] | None:
 
 
 def parse_time(text: str) -> tuple[int, int | None] | None:
-    """A time of day, and its offset, as in `parse_timestamp`. Raises ValueError if there is no such time."""
+    """Parse a time of day and its offset, as `parse_timestamp` does. Raises ValueError for an invalid time."""
     found = _A_TIME.fullmatch(text.strip())
     return None if found is None else (_micros(found), _offset(found))
 
@@ -216,7 +216,7 @@ _ISO_INTERVAL = re.compile(
 
 
 def parse_interval(text: str) -> Interval | None:
-    """An interval; None if the text is not of a form that is known here."""
+    """Parse an interval, or return None for an unknown format."""
     text = text.strip()
     iso = _ISO_INTERVAL.fullmatch(text)
     if iso is not None and len(text) > 1:
@@ -246,7 +246,7 @@ def parse_interval(text: str) -> Interval | None:
 
 
 def _civil(days: int) -> tuple[int, str]:
-    """The year, 0 for the one before the first, and `-MM-DD`."""
+    """Return a date's year (0 is 1 BC) and its `-MM-DD` suffix."""
     cycle, day = divmod(days + _EPOCH_ORDINAL - 1, _CYCLE_DAYS)
     found = date.fromordinal(day + 1)
     return found.year + cycle * _CYCLE_YEARS, found.isoformat()[4:]
@@ -257,7 +257,7 @@ def _with_era(year: int, rest: str) -> str:
 
 
 def _offset_us(micros: int, zone: tzinfo) -> int:
-    """How far a zone's clocks are ahead of UTC; outside of Python's years as in the same year of another cycle."""
+    """Return a zone's UTC offset. A year outside Python's range uses its equivalent in another 400-year cycle."""
     cycle_us = _CYCLE_DAYS * DAY_US
     near = micros
     if not _FIRST_US + DAY_US <= micros <= _LAST_US - DAY_US:

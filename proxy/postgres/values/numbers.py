@@ -1,6 +1,6 @@
-"""Numbers as PostgreSQL writes them: floating point as text, `numeric` as text and binary.
+"""This module encodes floating-point numbers as PostgreSQL's text, and `numeric` as text and binary.
 
-Promises: of a floating-point number the fewest digits that give it back; of a decimal all digits.
+A floating-point number gets the fewest digits that round-trip. A decimal keeps all its digits.
 """
 
 from __future__ import annotations
@@ -11,17 +11,17 @@ from decimal import Context, Decimal, InvalidOperation
 
 _float4 = struct.Struct("!f")
 _DOUBLE_DIGITS, _FLOAT_DIGITS = 15, 6
-"""From so many digits before the point on a number is written with an exponent."""
+"""A number with more digits than this before the decimal point is written with an exponent."""
 
 _BASE_DIGITS = 4
 _NEGATIVE, _NAN, _INFINITE, _MINUS_INFINITE = 0x4000, 0xC000, 0xD000, 0xF000
 _MAX_GROUPS = 32_768 + 4_096
-"""A number of PostgreSQL has at most 131,072 digits before the point and 16,383 behind it."""
+"""A PostgreSQL numeric has at most 131,072 digits before the decimal point and 16,383 after it."""
 _EXACT = Context(prec=200_000, Emax=999_999, Emin=-999_999)
 
 
 def double_text(value: float) -> str:
-    """A number of 64 bits, such as `1`, `0.1`, `1e+20`, `NaN`, `-Infinity`."""
+    """Format a 64-bit float, for example as `1`, `0.1`, `1e+20`, `NaN` or `-Infinity`."""
     text = repr(value)
     if text.endswith(".0") and len(text) <= _DOUBLE_DIGITS + 2:
         return text[:-2]
@@ -29,7 +29,7 @@ def double_text(value: float) -> str:
 
 
 def float_text(value: float) -> str:
-    """A number of 32 bits, which Python has as one of 64."""
+    """Format a 32-bit float that Python has widened to 64 bits."""
     if not math.isfinite(value):
         return _shaped(value, "", _FLOAT_DIGITS)
     for digits in range(6, 9):
@@ -42,12 +42,12 @@ def float_text(value: float) -> str:
 
 
 def numeric_text(value: Decimal | int | str) -> str:
-    """A decimal, without an exponent."""
+    """Format a decimal without an exponent."""
     return format(value, "f") if isinstance(value, Decimal) else str(value)
 
 
 def without_padding(value: Decimal) -> Decimal:
-    """The same number without zeros at its end behind the point."""
+    """Return the decimal without trailing zeros after the decimal point."""
     sign, digits, exponent = value.as_tuple()
     if not isinstance(exponent, int) or exponent >= 0:
         return value
@@ -58,11 +58,11 @@ def without_padding(value: Decimal) -> Decimal:
 
 
 def numeric_binary(value: Decimal | int | str) -> bytes:
-    """A decimal in groups of four digits."""
+    """Encode a decimal in the binary `numeric` format, which uses groups of four digits."""
     text = numeric_text(value)
     sign = _NEGATIVE if text.startswith("-") else 0
     whole, _, part = text.lstrip("-").partition(".")
-    if not whole.isdigit():  # DuckDB has no such, but an extension's type may.
+    if not whole.isdigit():  # DuckDB has no non-finite decimals, but an extension's type may.
         return struct.pack("!hhHh", 0, 0, _NAN, 0)
     scale = len(part)
     whole = whole.zfill(-(-len(whole) // _BASE_DIGITS) * _BASE_DIGITS)
@@ -79,7 +79,7 @@ def numeric_binary(value: Decimal | int | str) -> bytes:
 
 
 def parse_numeric_binary(data: bytes) -> Decimal:
-    """A decimal, NaN or infinite. Raises ValueError, struct.error."""
+    """Decode a binary `numeric`, which may be NaN or infinite. Raises ValueError, struct.error."""
     count, weight, sign, scale = struct.unpack_from("!HhHH", data)
     if sign == _NAN:
         return Decimal("NaN")
@@ -99,13 +99,13 @@ def parse_numeric_binary(data: bytes) -> Decimal:
 
 
 def _in_range(text: str) -> float:
-    """The number, if 32 bits can have it after rounding; else an infinite one, which is no number's."""
+    """Parse a float, returning infinity, which equals no finite value, if it would overflow 32 bits."""
     value = float(text)
     return value if abs(value) <= 3.4028235677973366e38 else math.inf
 
 
 def _shaped(value: float, text: str, limit: int) -> str:
-    """The digits in `text`, which are those of `value`, with an exponent where PostgreSQL has one."""
+    """Format `value` from its digits in `text`, using an exponent where PostgreSQL does."""
     if math.isnan(value):
         return "NaN"
     if math.isinf(value):

@@ -1,8 +1,7 @@
-"""Rows of a result as messages of PostgreSQL's protocol.
+"""This module encodes result rows as messages of PostgreSQL's protocol.
 
-Promises: an encoder is made once for a statement and costs next to nothing for a few rows; many rows come as Arrow,
-and become messages a batch at a time.
-Leaves to others: sending them (`backend.py`), how values look (`scalars.py`, `arrays.py`, `json_text.py`).
+An encoder is built once per statement and is cheap for a few rows. Large results arrive as Arrow and are encoded a
+batch at a time. `scalars.py`, `arrays.py` and `json_text.py` encode the values, and `backend.py` sends the messages.
 """
 
 from __future__ import annotations
@@ -33,35 +32,32 @@ if TYPE_CHECKING:
     from ..resolving import Origin
 
 ISO_INTERVAL = "interval in ISO 8601"
-"""In place of a declared type: has an encoder write intervals in this style."""
+"""Used as a column's declared type, this marker makes the encoder write ISO 8601 intervals."""
 
 _NULL = b"\xff\xff\xff\xff"
 _length = struct.Struct("!i").pack
 _LENGTHS = tuple(map(_length, range(256)))
 
 _INEXACT_AS_VALUES = re.compile(r"\b(?:INTERVAL|DATE|TIMESTAMP)")
-"""Types of which Python has not all values: months of intervals, infinite moments."""
+"""Python cannot represent all values of these types: it lacks interval months and infinite dates."""
 
 
 def wants_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
-    """Whether rows of these columns must come as Arrow so that every value can be told from all others.
-
-    If so, as which types (see `opening.WantsArrow`).
-    """
+    """Return the Arrow export types (see `WantsArrow`) if exact values require Arrow, or else False."""
     return any(_INEXACT_AS_VALUES.search(one.type) for one in columns) and takes_arrow(columns)
 
 
 def takes_arrow(columns: Sequence[Column]) -> bool | Sequence[str]:
-    """Whether rows of these columns may come as Arrow, and as which types."""
+    """Return the Arrow export types of these columns, or False if they cannot be fetched as Arrow."""
     return arrow_types(columns) or False
 
 
 def fields(
     columns: Sequence[Column], formats: Sequence[int] = (), origins: Sequence[Origin] = ()
 ) -> list[Field]:
-    """What RowDescription says of columns. formats: none for text, one for all, or one for each column.
+    """Return the RowDescription fields of `columns`, with their `origins` if known.
 
-    origins: where each comes from, if that is known. Raises OperationalError 08P01 for formats that are not so.
+    `formats` has no entry (all text), one for all columns, or one per column. Raises OperationalError 08P01 otherwise.
     """
     codes = _formats(len(columns), formats)
     known: Sequence[Origin | None] = origins or [None] * len(columns)
@@ -78,9 +74,9 @@ def _field(column: Column, code: int, origin: Origin | None) -> Field:
 
 
 class RowEncoder:
-    """Makes messages of the rows of one statement. formats: as in `fields`. Safe for threads.
+    """A `RowEncoder` encodes one statement's rows as DataRow messages. It is thread-safe.
 
-    wants_arrow, arrow_types: what the function `wants_arrow` says of the columns.
+    `formats` is as in `fields`. The attributes `wants_arrow` and `arrow_types` hold the result of `wants_arrow()`.
     """
 
     def __init__(self, columns: Sequence[Column], formats: Sequence[int] = ()) -> None:
@@ -94,7 +90,7 @@ class RowEncoder:
         self._count = struct.pack("!H", min(len(columns), MAX_COLUMNS))
 
     def rows(self, rows: Sequence[Sequence[Any]]) -> bytes:
-        """Messages of rows of Python's values. Raises DataError for a value that its format cannot have."""
+        """Encode rows of Python values. Raises DataError for a value that its format cannot represent."""
         encoders, count = self._encoders, self._count
         messages: list[bytes] = []
         for row in rows:
@@ -112,22 +108,22 @@ class RowEncoder:
         return b"".join(messages)
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
-        """Messages of rows of Arrow's, if `takes_arrow` says so of their columns. Raises as `rows` does."""
+        """Encode an Arrow batch whose columns `takes_arrow` accepts. Raises the same errors as `rows`."""
         from .batches import batch_messages
 
         return batch_messages(batch, self._kinds, self._formats, self._encoders, self._count)
 
 
 def kind_of(column: Column) -> str:
-    """The type by which values of a column are written: DuckDB's, or JSONB, which is JSON to it."""
+    """Return the type that selects a column's encoder: its DuckDB type, or JSONB if it was declared so."""
     return "JSONB" if column.declared == "jsonb" else column.type
 
 
 @lru_cache(maxsize=4096)
 def encoder(kind: str, code: int, declared: str = "") -> Encoder:
-    """What writes a value that is not NULL. kind: a DuckDB type. code: 0 for text, 1 for binary.
+    """Return the encoder for non-NULL values of DuckDB type `kind`. `code` is 0 for text and 1 for binary.
 
-    declared: the type that clients are told, if that is another; or ISO_INTERVAL.
+    `declared` is the type reported to clients if that differs, or `ISO_INTERVAL`.
     """
     style, declared = (declared, "") if declared == ISO_INTERVAL else ("", declared)
     known = told_type(declared)[0] if declared else pg_type(kind)

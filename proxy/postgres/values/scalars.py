@@ -1,9 +1,10 @@
-"""Single values of DuckDB's as PostgreSQL's text and binary formats have them: one function a type and format.
+"""This module encodes single values in PostgreSQL's text and binary formats, one function per type and format.
 
-A value is what DuckDB's client gives for it, or what `columns.py` takes out of Arrow: a moment is then a whole number
-or an interval a tuple, as in `moments.py`. Where DuckDB's client gives a text, since Python has no such moment, it is
-read again.
-Promises: what a format cannot have raises DataError 22008 or 22003; nothing is ever changed silently.
+A value comes from DuckDB's client or from Arrow through `columns.py`. In the latter case dates and times are integers
+and intervals are tuples, as in `moments.py`. DuckDB's client returns text for values outside Python's range, and that
+text is parsed here.
+
+A value that a format cannot represent raises DataError 22008 or 22003; none is changed silently.
 """
 
 from __future__ import annotations
@@ -37,13 +38,13 @@ _interval, _timetz = struct.Struct("!qii").pack, struct.Struct("!qi").pack
 
 
 def any_text(value: Any) -> str:
-    """The text of a value whose type is not known, such as one inside of a struct."""
+    """Format a value whose SQL type is unknown, such as a struct field."""
     encoder = _BY_CLASS.get(type(value))
     return str(value) if encoder is None else encoder(value).decode()
 
 
 def _text(value: Any) -> bytes:
-    # DuckDB's texts are UTF-8; a lone surrogate cannot be in one.
+    # DuckDB's strings are valid UTF-8, so they contain no lone surrogates.
     return str(value).encode()
 
 
@@ -117,7 +118,7 @@ def _timestamptz_text(value: Any) -> bytes:
 
 
 def _era_last(text: str) -> bytes:
-    """A moment's text of DuckDB's, which is PostgreSQL's but for where `BC` stands."""
+    """Convert DuckDB's text for a date or timestamp to PostgreSQL's, which differs only in the place of `BC`."""
     if " (BC)" in text:
         text = text.replace(" (BC)", "", 1) + " BC"
     return text.encode()
@@ -141,7 +142,7 @@ def _time_text(value: Any) -> bytes:
 
 
 def _timetz_parts(value: Any) -> tuple[int, int]:
-    """Microseconds, and seconds ahead of UTC."""
+    """Return a time's microseconds since midnight and its UTC offset in seconds."""
     if isinstance(value, time):
         offset = value.utcoffset() or timedelta()
         return moments.time_micros(value), int(offset.total_seconds())
@@ -167,7 +168,7 @@ def _interval_parts(value: Any) -> moments.Interval:
 
 
 def iso_interval_text(value: Any) -> bytes:
-    """An interval in the style `iso_8601`."""
+    """Encode an interval in the `iso_8601` style."""
     return moments.iso_interval_text(_interval_parts(value)).encode()
 
 
@@ -264,7 +265,7 @@ TEXT: dict[int, Encoder] = {
     types.INTERVAL: _interval_text,
     types.TIMETZ: _timetz_text,
 }
-"""By OID; those that are not here are their own text."""
+"""These are the text encoders by OID. Values of other types are encoded with `str`."""
 
 BINARY: dict[int, Encoder] = {
     types.BOOL: _bool_binary,
@@ -304,10 +305,10 @@ _BY_CLASS: dict[type[Any], Encoder] = {
 
 
 def text_encoder(oid: int) -> Encoder:
-    """What writes values of a type that is no array as text."""
+    """Return the text encoder of a non-array type."""
     return TEXT.get(oid, _text)
 
 
 def binary_encoder(oid: int) -> Encoder:
-    """What writes values of a type that is no array in binary."""
+    """Return the binary encoder of a non-array type."""
     return BINARY.get(oid, _text)

@@ -1,4 +1,4 @@
-"""Arrow's arrays as numpy's and back, without copying. Slices are minded."""
+"""This module converts between Arrow and NumPy arrays without copying, honoring slice offsets."""
 
 from __future__ import annotations
 
@@ -11,16 +11,16 @@ import pyarrow as pa
 
 Numbers = npt.NDArray[Any]
 Valid = npt.NDArray[np.bool_] | None
-"""For each row whether it is not NULL; None if all are."""
+"""This mask is True for each non-NULL row. None means that no row is NULL."""
 
 
 def storage(array: pa.Array) -> pa.Array:
-    """The array without what an extension says that it means."""
+    """Return the storage of an extension array, or any other array as it is."""
     return array.storage if isinstance(array, pa.ExtensionArray) else array
 
 
 def numbers(array: pa.Array, dtype: npt.DTypeLike, extra: int = 0) -> Numbers:
-    """The array's second buffer, with an item for each row. extra: how many more items there are, as of offsets."""
+    """Return a view of the array's data buffer: one item per row, plus `extra` items, as offsets need."""
     dtype = np.dtype(dtype)
     if not len(array):
         return np.zeros(extra, dtype)
@@ -28,7 +28,7 @@ def numbers(array: pa.Array, dtype: npt.DTypeLike, extra: int = 0) -> Numbers:
 
 
 def validity(array: pa.Array) -> Valid:
-    """Which of its rows are not NULL."""
+    """Return the mask of non-NULL rows, or None if no row is NULL."""
     if not array.null_count:
         return None
     valid: Numbers = array.is_valid().to_numpy(zero_copy_only=False)
@@ -36,7 +36,7 @@ def validity(array: pa.Array) -> Valid:
 
 
 def both(one: Valid, other: Valid) -> Valid:
-    """The rows that are valid in both."""
+    """Return the intersection of two validity masks."""
     return other if one is None else one if other is None else one & other
 
 
@@ -47,7 +47,7 @@ def assembled(
     buffers: Sequence[Any] = (),
     children: Sequence[pa.Array] = (),
 ) -> pa.Array:
-    """An array of these parts, which are not checked. buffers: those after the validity."""
+    """Build an array from its parts without validating them. `buffers` excludes the validity bitmap."""
     if isinstance(kind, pa.BaseExtensionType):
         return pa.ExtensionArray.from_storage(kind, assembled(kind.storage_type, count, valid, buffers))
     mask = None if valid is None else pa.py_buffer(np.packbits(valid, bitorder="little"))
@@ -57,12 +57,12 @@ def assembled(
 
 
 def offsets_of(lengths: Numbers) -> Numbers:
-    """Where each of consecutive runs of these lengths starts, and where the last ends."""
+    """Return the start offsets of consecutive runs of these lengths, followed by the end of the last."""
     offsets = np.zeros(len(lengths) + 1, np.int64)
     np.cumsum(lengths, out=offsets[1:])
     return offsets
 
 
 def as_bytes(values: Numbers) -> memoryview:
-    """The bytes of numbers."""
+    """Return the raw bytes of a NumPy array."""
     return np.ascontiguousarray(values).reshape(-1).view(np.uint8).data

@@ -1,10 +1,12 @@
-"""As what a client's values arrive in Arrow, and the SQL that makes them again what they were.
+"""This module defines the Arrow types of uploaded values, and the SQL that restores their DuckDB types.
 
-Most types are as DuckDB's exact Arrow has them. Those that Arrow would change are not:
-- an ENUM is its text, and so is an INTERVAL, whose microseconds may be too many for nanoseconds;
-- a UNION is a STRUCT of its tag and all members, since a member that is NULL still has its tag;
-- a TUPLE has names.
-Leaves to others: the values (`reading.py`), and the statement that reads them.
+Most types use DuckDB's lossless Arrow representation. The exceptions are those that Arrow would alter:
+
+- An ENUM is text. So is an INTERVAL, whose microseconds may overflow as nanoseconds.
+- A UNION is a STRUCT of its tag and all members, since a NULL member still has its tag.
+- A TUPLE gets field names.
+
+`reading.py` decodes the values.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ from .types import Id, LogicalType, element_names
 
 _TAG_NAME = "duckraft: tag"
 _EXTENSIONS = {Id.GEOMETRY: "geoarrow.wkb", Id.VARIANT: "arrow.parquet.variant"}
-"""Extensions that pyarrow has no class for: their fields tell them."""
+"""pyarrow has no classes for these extension types, so field metadata identifies them."""
 
 _PLAIN = {
     Id.NULL: pa.null(),
@@ -60,7 +62,7 @@ _PLAIN = {
 
 
 def arrow_type(kind: LogicalType) -> pa.DataType:
-    """As what values of a type arrive."""
+    """Return the Arrow type in which uploaded values of a type arrive."""
     match kind.id:
         case Id.DECIMAL:
             return pa.decimal128(kind.size, kind.scale)
@@ -89,12 +91,12 @@ def _as_struct(kind: LogicalType) -> LogicalType:
 
 
 def arrow_schema(types: Sequence[LogicalType]) -> pa.Schema:
-    """That of the batches of chunks with these types. The columns are c0, c1 and so on."""
+    """Return the Arrow schema of chunks with these types. The columns are c0, c1 and so on."""
     return pa.schema([_field(f"c{at}", kind) for at, kind in enumerate(types)])
 
 
 def select_list(types: Sequence[LogicalType], names: Sequence[str]) -> str:
-    """A select list over the columns of `arrow_schema`, which gives the client's values in columns of these names."""
+    """Return a select list that restores the columns of `arrow_schema` to `types` and names them `names`."""
     columns = enumerate(zip(types, names, strict=True))
     return ", ".join(
         f"{_as_it_was(f'c{at}', kind)} AS {quote_identifier(name)}" for at, (kind, name) in columns
@@ -102,19 +104,19 @@ def select_list(types: Sequence[LogicalType], names: Sequence[str]) -> str:
 
 
 def _as_it_was(value: str, kind: LogicalType) -> str:
-    # DuckDB makes a UNION of a STRUCT whose members have just the UNION's types: so the innermost come first.
+    # DuckDB casts a STRUCT to a UNION only if the member types match exactly, so cast the innermost first.
     for height in range(_height(kind) + 1):
         value = f"CAST({value} AS {_up_to(kind, height).sql})"
     return value
 
 
 def _height(kind: LogicalType) -> int:
-    """How many UNIONs stand in each other in a type."""
+    """Return the nesting depth of UNIONs in a type."""
     return (kind.id is Id.UNION) + max(map(_height, kind.children), default=0)
 
 
 def _up_to(kind: LogicalType, height: int) -> LogicalType:
-    """The type with STRUCTs in place of the UNIONs that are higher."""
+    """Return the type with every UNION whose nesting depth exceeds `height` replaced by a STRUCT."""
     if _height(kind) <= height:
         return kind
     outer = _as_struct(kind) if kind.id is Id.UNION else kind

@@ -1,8 +1,8 @@
-"""Chunks, the unit in which rows travel: {100: how many rows, 101: the types, 102: a vector for each}.
+"""This module encodes and decodes chunks of rows: {100: row count, 101: types, 102: one vector per type}.
 
-Promises: no chunk that is written has more than `CHUNK_ROWS` rows, of which a client would crash, or none. One that
-is taken may have more, as those of ADBC's driver do, if its message has a byte for each.
-Leaves to others: the vectors (`writing.py`, `reading.py`); whether the types are those that a statement expects.
+An outgoing chunk is never empty and never exceeds `CHUNK_ROWS` rows, which would crash a client. An incoming chunk may
+be larger, as the ADBC driver's are, if its message has at least one byte per row. `writing.py` and `reading.py` handle
+the vectors, and the caller checks that the types are the expected ones.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _CONSTANT = field(90) + unsigned(2)
 
 @dataclass(frozen=True, slots=True)
 class Chunk:
-    """Some rows as they are sent. rows: how many."""
+    """A `Chunk` holds the encoded form of `rows` rows."""
 
     rows: int
     data: Bytes = attribute(repr=False)
@@ -39,24 +39,24 @@ class Chunk:
 
 @dataclass(frozen=True, slots=True)
 class ReadChunk(Chunk):
-    """One that has come. batch: its values, in the `arrow_schema` of its types."""
+    """A `ReadChunk` is a received chunk. `batch` holds its values in the `arrow_schema` of its types."""
 
     types: tuple[LogicalType, ...]
     batch: pa.RecordBatch = attribute(repr=False, compare=False)
 
 
 def chunks_of(batch: pa.RecordBatch, types: Sequence[LogicalType], version: int) -> list[Chunk]:
-    """The rows of a batch. types: of its columns, as the client knows them. Raises errors.Error."""
+    """Encode a batch as chunks. `types` are the column types as the client knows them. Raises errors.Error."""
     return _cut(batch.columns, types, version)
 
 
 def chunks_of_rows(rows: Sequence[Row], types: Sequence[LogicalType], version: int) -> list[Chunk]:
-    """As `chunks_of`, for Python's values as a result of the engine has them."""
+    """Encode rows of Python values from an engine result, as `chunks_of` does for Arrow."""
     return _cut([array_of([row[at] for row in rows], kind) for at, kind in enumerate(types)], types, version)
 
 
 def null_chunks(kind: LogicalType, count: int) -> list[Chunk]:
-    """So many rows of one column that is NULL. They take a few bytes for each chunk, in every version."""
+    """Encode `count` rows of one NULL column. Each chunk takes only a few bytes, in every version."""
     head, null = _before_vectors([kind]), vector(array_of([None], kind), kind, 1)(0, 1)
     whole, rest = divmod(count, CHUNK_ROWS)
     full, last = (_chunk(rows, [head, _CONSTANT, *null]) for rows in (CHUNK_ROWS, rest))
@@ -83,7 +83,7 @@ def _chunk(rows: int, pieces: Sequence[Bytes]) -> Chunk:
 
 
 class ChunkReader:
-    """Reads the chunks of one message. Each tells its types anew; they are taken apart only where they change."""
+    """A `ChunkReader` decodes a message's chunks. Each repeats its types, which are parsed only if they change."""
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
@@ -92,7 +92,7 @@ class ChunkReader:
         self._schema = pa.schema([])
 
     def read(self) -> ReadChunk:
-        """The chunk that comes next. Raises errors.Error."""
+        """Decode the next chunk. Raises errors.Error."""
         reader = self._reader
         start = reader.at
         rows = reader.expect(100, "a chunk").unsigned()
@@ -118,10 +118,10 @@ class ChunkReader:
 
 @dataclass(frozen=True, slots=True)
 class BareChunks:
-    """Chunks in a row, which are decoded one by one whenever they are gone through. That raises errors.Error.
+    """`BareChunks` holds consecutive chunks, and decodes them lazily on each iteration. That raises errors.Error.
 
-    A client cuts its batches by their bytes, and those of constants and sequences may be a billion rows. So here it is
-    each chunk that is bounded, and not all together.
+    A client sizes its batches in bytes, so constant and sequence vectors may expand to a billion rows. The size limit
+    therefore applies to each chunk rather than to their total.
     """
 
     count: int

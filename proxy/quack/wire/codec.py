@@ -1,8 +1,8 @@
-"""Whole messages to bytes and back: a header, a body, and for some the chunks behind it.
+"""This module encodes and decodes whole messages: a header, a body and, for some, trailing chunks.
 
-Promises: any bytes give a message or an `errors.Error`: 08P01 for what no DuckDB sends, 54000 for what is too large,
-0A000 for a type that is not known here. The chunks of a SEND_DATA_REQUEST raise these when they are gone through.
-Leaves to others: which version a session speaks, and whether a message may come now.
+Any input yields a message or an `errors.Error`: 08P01 if it is malformed, 54000 if it is too large, and 0A000 for an
+unknown type. The chunks of a SEND_DATA_REQUEST raise these when they are iterated. The caller tracks each session's
+version and the order of its messages.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ _RESPONSES = {
 def encode(
     message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
 ) -> bytes:
-    """A message as bytes, without the fields that this version does not have."""
+    """Encode a message, omitting the fields that `version` lacks."""
     return b"".join(pieces_of(message, version, connection_id, client_query_id))
 
 
 def pieces_of(
     message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
 ) -> list[Bytes]:
-    """What `encode` joins. Its chunks are among them as they are, so a socket can take them without a copy."""
+    """Return the pieces that `encode` joins. Chunks are included as they are, so they can be sent uncopied."""
     layout = _BY_CLASS[version, type(message)]
     pieces: list[Bytes] = [field(1), unsigned(layout.kind)]
     if connection_id:
@@ -45,7 +45,7 @@ def pieces_of(
     behind = []
     for one in layout.fields:
         value = getattr(message, one.name)
-        # An index of 0 is not one that is unset.
+        # An index of 0 differs from an unset index.
         if one.is_always or (value is not None if one.form is INDEX else value):
             pieces += field(one.number), *one.form.write(value)
             if one.form is CHUNKS_BEHIND:
@@ -54,12 +54,12 @@ def pieces_of(
 
 
 def read_header(body: bytes) -> Header:
-    """The header of a message, which tells its session and so its version. Raises errors.Error."""
+    """Decode a message's header, which identifies its session and thus its version. Raises errors.Error."""
     return _read_header(Reader(body))
 
 
 def decode_request(body: bytes, version: int) -> Request:
-    """What a client has sent. A request for a session is read whatever the version is. Raises errors.Error."""
+    """Decode a client's request. A connection request is decoded regardless of `version`. Raises errors.Error."""
     reader = Reader(body)
     kind = _read_header(reader).kind
     layout = _REQUESTS.get((max(VERSIONS) if kind is Kind.CONNECTION_REQUEST else version, kind))
@@ -69,7 +69,7 @@ def decode_request(body: bytes, version: int) -> Request:
 
 
 def decode_response(body: bytes, version: int) -> Response:
-    """What a server has answered. Raises errors.Error."""
+    """Decode a server's response. Raises errors.Error."""
     reader = Reader(body)
     kind = _read_header(reader).kind
     layout = _RESPONSES.get((version, kind))

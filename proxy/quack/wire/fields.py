@@ -1,7 +1,4 @@
-"""What the layout of a message is made of: numbered fields, and the forms of their values.
-
-Leaves to others: which message has which (`layouts.py`).
-"""
+"""This module defines the parts of the message layouts in `layouts.py`: numbered fields and value encodings."""
 
 from __future__ import annotations
 
@@ -18,9 +15,9 @@ from .type_bytes import read_type, type_bytes
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """How values of some kind are written and read. default: what a field that is left out means.
+    """A `Form` encodes and decodes one kind of value. `default` is the value of an omitted field.
 
-    write: gives pieces, so that rows are copied once, when the message is put together.
+    `write` returns pieces, so that rows are copied only once, when the message is assembled.
     """
 
     write: Callable[[Any], Sequence[Bytes]]
@@ -30,7 +27,7 @@ class Form:
 
 @dataclass(frozen=True, slots=True)
 class Field:
-    """A field of a message. name: of the attribute. is_always: whether it is there even with the default."""
+    """A `Field` maps a field number to the attribute `name`. `is_always` writes it even with its default value."""
 
     number: int
     name: str
@@ -40,7 +37,7 @@ class Field:
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """A message of one version. fields: by ascending numbers."""
+    """A `Layout` describes a message in one protocol version. `fields` are in ascending order of number."""
 
     kind: Kind
     message: type[Message]
@@ -97,4 +94,4 @@ CHUNKS = Form(
     (),
 )
 CHUNKS_BEHIND = Form(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
-"""Only their number is in the field: the chunks follow the body."""
+"""This field holds only the number of chunks; the chunks themselves follow the body."""

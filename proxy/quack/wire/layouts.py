@@ -1,6 +1,6 @@
-"""The fields of every message, by version: 1 is DuckDB 1.5's, 3 is DuckDB 2.0's.
+"""This module lists the fields of every message in version 1 (DuckDB 1.5) and version 3 (DuckDB 2.0).
 
-A body does not name its version, and readers refuse a field that they do not know: each is sent just these.
+A body does not state its version and readers reject unknown fields, so each client must be sent exactly these.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""The messages of Quack, whatever their version.
+"""This module defines Quack's messages independently of the protocol version.
 
-A field that a version does not have keeps its default there. Leaves to others: their bytes (`layouts.py`).
+A field that a version lacks keeps its default value. `layouts.py` defines the encoding.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from .types import LogicalType
 
 
 class Kind(IntEnum):
-    """What a header says that its message is."""
+    """`Kind` is the message type in a header."""
 
     CONNECTION_REQUEST = 1
     CONNECTION_RESPONSE = 2
@@ -36,7 +36,7 @@ class Kind(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """What every message begins with, in every version. client_query_id: a number for logs."""
+    """A `Header` begins every message in every version. `client_query_id` is only for logs."""
 
     kind: Kind
     connection_id: str = ""
@@ -45,7 +45,7 @@ class Header:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionRequest:
-    """Asks for a session. lease_s: for how long it is to live without a message."""
+    """The client requests a session that survives `lease_s` seconds without a message."""
 
     token: str = ""
     duckdb_version: str = ""
@@ -58,7 +58,7 @@ class ConnectionRequest:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionResponse:
-    """Grants a session, whose id is in the header. version: of Quack."""
+    """The server grants a session, whose ID is in the header. `version` is the Quack protocol version."""
 
     duckdb_version: str = ""
     platform: str = ""
@@ -68,7 +68,7 @@ class ConnectionResponse:
 
 @dataclass(frozen=True, slots=True)
 class PrepareRequest:
-    """Runs a statement. inline_rows: how many its answer is to have; None leaves that to the server."""
+    """The client runs a statement. `inline_rows` is the row count of the response; None lets the server choose."""
 
     sql: str = ""
     query_uuid: int = 0
@@ -77,7 +77,7 @@ class PrepareRequest:
 
 @dataclass(frozen=True, slots=True)
 class PrepareResponse:
-    """The columns of a statement, and its first rows. query_uuid: in version 1 the server chooses it."""
+    """The server returns a statement's columns and first rows. In version 1 it also chooses `query_uuid`."""
 
     types: Sequence[LogicalType] = ()
     names: Sequence[str] = ()
@@ -88,7 +88,10 @@ class PrepareResponse:
 
 @dataclass(frozen=True, slots=True)
 class FetchRequest:
-    """Asks for a batch: by its number from 1, or in version 1 for the next. ack_index: up to which all have come."""
+    """The client requests a batch by its one-based number or, in version 1, the next batch.
+
+    `ack_index` acknowledges all batches up to that number.
+    """
 
     query_uuid: int = 0
     batch_index: int = 0
@@ -97,7 +100,7 @@ class FetchRequest:
 
 @dataclass(frozen=True, slots=True)
 class FetchResponse:
-    """A batch with its number; or, after the last, none, and how many there were."""
+    """The server returns a numbered batch or, after the last, no chunks and the total number of batches."""
 
     chunks: Sequence[Chunk] = ()
     batch_index: int | None = None
@@ -106,7 +109,7 @@ class FetchResponse:
 
 @dataclass(frozen=True, slots=True)
 class AppendRequest:
-    """Rows for all columns of a table, in version 1. schema: may be empty."""
+    """A version 1 client appends rows with all of a table's columns. `schema` may be empty."""
 
     schema: str
     table: str
@@ -115,7 +118,7 @@ class AppendRequest:
 
 @dataclass(frozen=True, slots=True)
 class SendDataRequest:
-    """A batch of the rows that a running statement reads; or, after the last, none, and how many there were."""
+    """The client uploads a batch for a statement or, after the last, no chunks and the total number of batches."""
 
     stream_id: str = ""
     chunks: Sequence[ReadChunk] | BareChunks = ()
@@ -125,43 +128,46 @@ class SendDataRequest:
 
 @dataclass(frozen=True, slots=True)
 class SendDataResponse:
-    """The batch has come. accept_budget: no client looks at it."""
+    """The server acknowledges an uploaded batch. Clients ignore `accept_budget`."""
 
     accept_budget: int | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class SuccessResponse:
-    """It is done."""
+    """The server reports that a request has succeeded."""
 
 
 @dataclass(frozen=True, slots=True)
 class Disconnect:
-    """Ends the session."""
+    """The client ends its session."""
 
 
 @dataclass(frozen=True, slots=True)
 class CancelRequest:
-    """Stops a statement; with 0, whichever runs."""
+    """The client cancels a statement. A `query_uuid` of 0 cancels whatever is running."""
 
     query_uuid: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Acknowledgement:
-    """The client has all of a result."""
+    """The client confirms that it has received a whole result."""
 
     query_uuid: int = 0
 
 
 @dataclass(frozen=True, slots=True)
 class Heartbeat:
-    """Renews the lease."""
+    """The client renews its session's lease."""
 
 
 @dataclass(frozen=True, slots=True)
 class ErrorResponse:
-    """It has failed. exception_type: DuckDB's, such as `Catalog`. must_invalidate: ends the client's attachment."""
+    """The server reports that a request has failed.
+
+    `exception_type` is DuckDB's, such as `Catalog`. `must_invalidate` ends the client's attachment.
+    """
 
     message: str = ""
     exception_type: str = ""

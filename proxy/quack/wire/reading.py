@@ -1,10 +1,11 @@
-"""Vectors of every form as Arrow arrays: flat, constant, dictionary and sequence, nested in any way.
+"""This module decodes flat, constant, dictionary and sequence vectors, nested in any way, into Arrow arrays.
 
-Promises: a client is an outsider. Every count, index and length is checked before something is allocated or looked up
-by it, and what a constant or a dictionary grows to is paid for first (`Reader.spend`). The arrays are valid Arrow, of
-the types that `arriving.py` says.
-Leaves to others: the chunk around a vector (`chunks.py`); what DuckDB checks when it reads the arrays: JSON, WKB, and
-that the keys of a map differ.
+Input is untrusted. Every count, index and length is checked before it is used to allocate or look up anything, and the
+expanded size of a constant or dictionary is first charged to `Reader.spend`. The arrays are valid Arrow, with the types
+defined in `arriving.py`.
+
+`chunks.py` decodes the enclosing chunk. DuckDB validates JSON, WKB and the uniqueness of map keys when it reads the
+arrays.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from .types import LISTS, STRINGS, STRUCTS, Id, LogicalType
 from .variants import as_parquet
 
 _VECTOR_BYTES = 1024
-"""About what Python needs for an array, however few rows it has."""
+"""This is Python's approximate overhead per array."""
 _ROW_BYTES = 8
-"""What a row is taken to need besides its value: an offset or an index, for some time."""
+"""Each row is charged this overhead for a temporary offset or index."""
 _INTERVAL_TEXT_BYTES = 64
 _INTEGERS = frozenset(
     {Id.TINYINT, Id.SMALLINT, Id.INTEGER, Id.BIGINT, Id.UTINYINT, Id.USMALLINT, Id.UINTEGER, Id.UBIGINT}
@@ -41,9 +42,9 @@ class _Form(IntEnum):
 
 
 def read_vector(reader: Reader, kind: LogicalType, count: int, above: Valid = None) -> pa.Array:
-    """The vector of so many rows that comes next. Raises errors.Error.
+    """Decode the next vector, which has `count` rows. Raises errors.Error.
 
-    above: which rows are valid in what it is a part of. The others mean nothing, and need not be values at all.
+    `above` is the validity mask of the enclosing vector. Rows that it excludes are ignored and may hold garbage.
     """
     reader.spend(_VECTOR_BYTES + count * _ROW_BYTES)
     match form := reader.unsigned() if reader.has(90) else _Form.FLAT:
@@ -67,13 +68,13 @@ def read_vector(reader: Reader, kind: LogicalType, count: int, above: Valid = No
 
 
 def _picked(reader: Reader, array: pa.Array, indexes: Numbers, valid: Valid = None) -> pa.Array:
-    """These rows of an array, each as often as it is named."""
+    """Gather the rows at `indexes`, which may repeat, after charging their size to the reader."""
     reader.spend(int(_sizes(array)[indexes].sum()))
     return array.take(pa.array(indexes, mask=None if valid is None else ~valid))
 
 
 def _sizes(array: pa.Array) -> Numbers:
-    """About how many bytes each row takes, with all that is in it."""
+    """Estimate the size of each row in bytes, including nested values."""
     array = storage(array)
     kind, count = array.type, len(array)
     sizes = np.full(count, _ROW_BYTES, np.int64)
@@ -100,7 +101,7 @@ def _sequence(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa
     if not all(bounds.min <= value <= bounds.max for value in (start, start + step * max(count - 1, 0))):
         raise reader.error(f"sequence exceeds the range of {kind.id.name}")
     reader.spend(count * dtype.itemsize)
-    # What overflows on the way comes right again, since the ends fit.
+    # Intermediate overflow wraps around to the right values, since both ends are in range.
     return scalars.read((np.arange(count, dtype=np.int64) * step + start).astype(dtype), kind, valid)
 
 
@@ -134,7 +135,7 @@ def _mask(reader: Reader, count: int) -> Valid:
 
 
 def _counted(reader: Reader, number: int, count: int, what: str) -> None:
-    """A field comes that must say this count."""
+    """Read field `number`, and raise an error unless it equals `count`."""
     told = reader.expect(number, _OF).unsigned()
     if told != count:
         raise reader.error(f"expected {count} {what}, but found {told}")
@@ -169,7 +170,7 @@ def _strings(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
 
 
 def _are_bits(data: Numbers, starts: Numbers, lengths: Numbers) -> bool:
-    """Whether each has the number of its padding bits first, and then these, set."""
+    """Return whether each BIT value starts with its count of padding bits, followed by that many ones."""
     if (lengths < 2).any() or (data[starts] > 7).any():
         return False
     padding = 0xFF00 >> data[starts].astype(np.int64) & 0xFF
@@ -177,7 +178,7 @@ def _are_bits(data: Numbers, starts: Numbers, lengths: Numbers) -> bool:
 
 
 def _are_bignums(data: Numbers, starts: Numbers, lengths: Numbers) -> bool:
-    """Whether each has its sign and its length in the first three bytes, inverted if it is negative."""
+    """Return whether each BIGNUM has its sign and length in the first three bytes, inverted if negative."""
     if (lengths < 4).any():
         return False
     heads = sum(data[starts + at].astype(np.int64) << 8 * (2 - at) for at in range(3))
@@ -215,7 +216,7 @@ def _lists(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Ar
     total = int(offsets[-1])
     shifts = (starts - offsets[:-1]) * is_used
     if total != size or shifts.any():
-        # DuckDB's lists may lie in any order, and share elements. Arrow's follow each other.
+        # DuckDB's lists may be stored in any order and share elements, but Arrow's are consecutive.
         reader.spend(total * _ROW_BYTES)
         child = _picked(reader, child, np.arange(total) + np.repeat(shifts, lengths))
     told = arrow_type(kind)

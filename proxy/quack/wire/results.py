@@ -1,7 +1,7 @@
-"""The rows of one of the engine's results as chunks.
+"""This module encodes the rows of an engine result as chunks.
 
-Promises: every value arrives as it is, if the statement was run with `wants_arrow`.
-Leaves to others: statements without columns; closing the result; batches and their numbers.
+All values are exact if the statement was run with `wants_arrow`. The caller handles statements without columns, groups
+the chunks into batches, and closes the result.
 """
 
 from __future__ import annotations
@@ -13,13 +13,13 @@ from .chunks import Chunk, chunks_of, chunks_of_rows
 from .types import known_to, logical_type
 
 wants_arrow = lossless
-"""What to run a statement with, as `arrow`."""
+"""Pass this as the `arrow` argument when running a statement."""
 
 
 class ResultChunks:
-    """Reads a result for a client of some version. Raises NotSupportedError for a column that it cannot be sent.
+    """`ResultChunks` encodes a result for a protocol version. Raises NotSupportedError for unsendable types.
 
-    is_stored: whether the columns are those of a table that the client scans, as `known_to` has it.
+    `is_stored` means that the columns belong to a table that the client scans; see `known_to`.
     """
 
     def __init__(self, result: Result, version: int, *, is_stored: bool = False) -> None:
@@ -31,7 +31,7 @@ class ResultChunks:
         self._version = version
 
     def read(self, max_rows: int) -> list[Chunk]:
-        """Up to so many more rows, as they come at once: at least one, or none at the end. Raises errors.Error."""
+        """Encode between 1 and `max_rows` more rows, or return no chunks at the end. Raises errors.Error."""
         if self._result.comes_as_arrow:
             batch = next(self._result.batches(max_rows), None)
             return [] if batch is None else chunks_of(batch, self.types, self._version)

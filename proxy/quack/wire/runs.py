@@ -1,7 +1,6 @@
-"""The two parts of vectors that have varints for each row: strings in the list form, and the entries of lists.
+"""This module handles the two parts of vectors that have varints per row: list-form strings and list entries.
 
-They are written and read by kernels of numpy and Arrow, many rows at once.
-Leaves to others: the fields around them (`writing.py`, `reading.py`).
+NumPy and Arrow kernels encode and decode many rows at once. `writing.py` and `reading.py` handle the enclosing fields.
 """
 
 from __future__ import annotations
@@ -13,7 +12,7 @@ from .arrays import Numbers, Valid, as_bytes, assembled, numbers, offsets_of
 from .serial import END, Reader, field
 
 _VARINT_BYTES = 5
-"""Enough for the length of a string, and for a place in the lists of one chunk."""
+"""This is enough for the length of a string, and for a list offset within one chunk."""
 _TWO_VIEWS = np.dtype(
     {
         "names": ["size", "varint", "string", "length"],
@@ -21,17 +20,17 @@ _TWO_VIEWS = np.dtype(
         "offsets": [0, 4, 16, 16],
     }
 )
-"""The view of a varint, and that of a string, which begins with its length."""
+"""This pairs the Arrow view of a varint with the view of its string, which begins with the string's length."""
 _NULL_VIEW = b"\1\0\0\0\x80".ljust(16, b"\0")
-"""The view of the one byte that DuckDB writes for a NULL."""
+"""This is the Arrow view of the single byte that DuckDB writes for a NULL."""
 _OFFSET, _LENGTH = field(100), field(101)
 _ENTRY_BYTES_MAX = len(_OFFSET + _LENGTH + END) + 2 * 10
 _LOW_BYTES = 6
-"""How many bytes of an entry are below 0x80: those of its two field ids, and the last of each varint."""
+"""This many bytes of an entry are below 0x80: those of its two field IDs, and the last of each varint."""
 
 
 def _varints(values: Numbers) -> tuple[Numbers, Numbers]:
-    """Numbers as ULEB128: the bytes of each as one number, and how many they are."""
+    """Encode numbers as ULEB128. Return each number's bytes packed into one integer, and their count."""
     words, sizes = values & 0x7F, np.ones(len(values), np.uint64)
     for at in range(1, -(-int(values.max(initial=0)).bit_length() // 7)):
         rest = values >> np.uint64(7 * at)
@@ -42,10 +41,10 @@ def _varints(values: Numbers) -> tuple[Numbers, Numbers]:
 
 
 def written_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]:
-    """Each string behind its length; and where each length starts.
+    """Encode length-prefixed strings. Return the bytes and the offset of each prefix.
 
-    Arrow does the copying. Its view of a short string has the length and the bytes in itself, so one is made up for
-    each varint, and stands before the view of the string. A cast then writes them all in a row.
+    Arrow does the copying. Its view of a short string holds the length and bytes inline, so a synthetic view of each
+    varint is placed before the view of its string. A cast then concatenates them all.
     """
     if not len(array):
         return memoryview(b""), np.zeros(1, np.int64)
@@ -65,9 +64,9 @@ def written_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]
 
 
 def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
-    """So many strings in the list form: their bytes in a row, and their lengths. Raises errors.Error."""
+    """Decode `count` list-form strings into their concatenated bytes and their lengths. Raises errors.Error."""
     data, first = reader.data, reader.at
-    # Each length tells where the next is, so no kernel finds them. This loop does nothing else.
+    # Each length gives the position of the next, so this cannot be vectorized. The loop does nothing else.
     at, starts = first, [0] * count
     longer: list[int] = []
     try:
@@ -95,8 +94,8 @@ def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
 
 
 def written_entries(offsets: Numbers, lengths: Numbers) -> memoryview:
-    """The objects {100: offset, 101: length}, one after the other."""
-    # Each is two words, a field id and a varint in each, and the end of the object in the second.
+    """Encode list entries as consecutive objects {100: offset, 101: length}."""
+    # An entry is two words, each with a field ID and a varint, followed by the end marker.
     words = np.empty((len(offsets), 2), np.uint64)
     sizes = np.empty_like(words)
     for at, (number, values) in enumerate(((100, offsets), (101, lengths))):
@@ -110,7 +109,7 @@ def written_entries(offsets: Numbers, lengths: Numbers) -> memoryview:
 
 
 def read_entries(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
-    """So many entries of lists: their offsets and lengths, as unsigned numbers. Raises errors.Error."""
+    """Decode `count` list entries into unsigned offsets and lengths. Raises errors.Error."""
     if not count:
         return np.zeros(0, np.uint64), np.zeros(0, np.uint64)
     window = np.frombuffer(reader.data, np.uint8, min(reader.left, count * _ENTRY_BYTES_MAX), reader.at)
@@ -132,7 +131,7 @@ def _stands_at(window: Numbers, places: Numbers, mark: bytes) -> bool:
 
 
 def _numbers_in(window: Numbers, first: Numbers, last: Numbers) -> Numbers:
-    """The varints between these places. One that is too long for a place in a list is the greatest number."""
+    """Decode the varints at `first` to `last`. One too long for a list offset becomes the largest uint64."""
     values = np.zeros(len(first), np.uint64)
     spans = last - first
     for at in range(min(int(spans.max()) + 1, _VARINT_BYTES)):
@@ -143,12 +142,12 @@ def _numbers_in(window: Numbers, first: Numbers, last: Numbers) -> Numbers:
 
 
 def without_nulls(data: Numbers, lengths: Numbers, valid: Valid) -> tuple[Numbers, Numbers]:
-    """Strings in a row, without the bytes that stand for NULLs."""
+    """Remove the placeholder bytes of NULLs from concatenated strings, and zero their lengths."""
     if valid is None or not lengths[~valid].any():
         return data, lengths
     return data[np.repeat(valid, lengths)], np.where(valid, lengths, 0)
 
 
 def strings(kind: pa.DataType, data: Numbers, lengths: Numbers, valid: Valid) -> pa.Array:
-    """The array of strings that stand in a row."""
+    """Build an array from concatenated strings and their lengths."""
     return assembled(kind, len(lengths), valid, [offsets_of(lengths).astype(np.int32), data])

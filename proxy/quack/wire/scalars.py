@@ -1,8 +1,7 @@
-"""Values of a fixed size, between Arrow and the raw data of a vector.
+"""This module converts fixed-size values between Arrow and the raw data of a vector.
 
-Promises: what is written for a NULL is what DuckDB writes, never what Arrow's buffer happens to have there. What is
-read is a value that DuckDB could have made.
-Leaves to others: which Arrow type each type arrives as (`arriving.py`).
+A NULL is written as DuckDB writes it, never as whatever Arrow's buffer happens to contain. Only values that DuckDB
+could have produced are accepted. `arriving.py` defines the Arrow types.
 """
 
 from __future__ import annotations
@@ -63,7 +62,7 @@ _RANGES = {
     **dict.fromkeys((Id.TIMESTAMP, Id.TIMESTAMPTZ), (_FIRST_DAY_US, _INFINITY)),
     **dict.fromkeys((Id.TIMESTAMP_NS, Id.TIMESTAMPTZ_NS), (_FIRST_DAY_NS, _INFINITY)),
 }
-"""DuckDB takes a moment beyond these from Arrow, and the cast that then fails may invalidate its whole instance."""
+"""DuckDB imports times outside these ranges from Arrow, and a cast that then fails may invalidate its instance."""
 _PRINTED_INTERVAL = (
     r"^(?:(?P<years>-?\d+) years? ?)?(?:(?P<months>-?\d+) months? ?)?(?:(?P<days>-?\d+) days? ?)?"
     r"(?:(?P<sign>-?)(?P<hours>\d+):(?P<minutes>\d+):(?P<seconds>\d+)\.?(?P<fraction>\d*))?$"
@@ -71,7 +70,7 @@ _PRINTED_INTERVAL = (
 
 
 def dtype_of(kind: LogicalType) -> np.dtype[Any]:
-    """As what DuckDB keeps values of a type."""
+    """Return the NumPy dtype of DuckDB's physical representation of a type."""
     if kind.id is Id.DECIMAL:
         return np.dtype(
             "<i2" if kind.size <= 4 else "<i4" if kind.size <= 9 else "<i8" if kind.size <= 18 else _WIDE
@@ -82,7 +81,7 @@ def dtype_of(kind: LogicalType) -> np.dtype[Any]:
 
 
 def written(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
-    """The raw data of an array, which is of no extension."""
+    """Convert an array, which must not be an extension array, to raw vector data."""
     dtype = dtype_of(kind)
     values = np.zeros(len(array), dtype) if array.null_count == len(array) else _converted(array, kind, dtype)
     if valid is not None:
@@ -106,7 +105,7 @@ def _converted(array: pa.Array, kind: LogicalType, dtype: np.dtype[Any]) -> Numb
     if kind.id is Id.INTERVAL:
         return _intervals(array)
     if kind.id is Id.DECIMAL and given.byte_width > dtype.itemsize:
-        # The lowest bytes come first, and the number fits into them.
+        # The data is little-endian, and each number fits in its low bytes.
         return numbers(array, f"V{given.byte_width}").view(dtype)[:: given.byte_width // dtype.itemsize]
     invariant(
         pa.types.is_primitive(given) or pa.types.is_fixed_size_binary(given) or pa.types.is_decimal(given),
@@ -123,7 +122,7 @@ def _converted(array: pa.Array, kind: LogicalType, dtype: np.dtype[Any]) -> Numb
 
 
 def _reversed(values: Numbers) -> Numbers:
-    """A copy with the 16 bytes of each value the other way round."""
+    """Return a copy with the 16 bytes of each value reversed."""
     return values.view(np.uint8).reshape(-1, 16)[:, ::-1].copy().view(_WIDE).reshape(-1)
 
 
@@ -138,7 +137,7 @@ def _enum_indexes(array: pa.Array, kind: LogicalType) -> Numbers:
 
 
 def _intervals(array: pa.Array) -> Numbers:
-    """Of Arrow's intervals, or of the texts that DuckDB prints: `1 year 2 months 3 days 04:05:06.789`."""
+    """Convert Arrow intervals, or DuckDB's text such as `1 year 2 months 3 days 04:05:06.789`, to raw data."""
     if pa.types.is_interval(array.type):
         values = numbers(array, _INTERVAL).copy()
         values["micros"] //= 1000
@@ -157,9 +156,9 @@ def _intervals(array: pa.Array) -> Numbers:
 
 
 def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
-    """The array of raw data, which is of `dtype_of`. Raises OperationalError (08P01)."""
+    """Convert raw data of type `dtype_of(kind)` to an array. Raises OperationalError (08P01)."""
     count = len(values)
-    # A copy also lies where its type wants it, which bytes in the middle of a message do not.
+    # The copy is also aligned for its type, unlike bytes in the middle of a message.
     values = values.copy()
     if valid is not None:
         values[~valid] = 0
@@ -201,7 +200,7 @@ def _check(values: Numbers, kind: LogicalType) -> None:
 
 
 def _interval_texts(values: Numbers, valid: Valid) -> pa.Array:
-    # In two parts: DuckDB does not read the least number of microseconds.
+    # Split off the seconds, because DuckDB cannot parse the most negative number of microseconds.
     seconds, micros = np.divmod(values["micros"], 1_000_000)
     is_behind = (seconds < 0) & (micros > 0)
     parts = (values["months"], values["days"], seconds + is_behind, micros - is_behind * 1_000_000)

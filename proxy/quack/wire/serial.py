@@ -1,8 +1,7 @@
-"""DuckDB's serialisation: objects of numbered fields, varints, strings and lists.
+"""This module implements DuckDB's binary serialization: objects of numbered fields, varints, strings and lists.
 
-Promises: a `Reader` is strict, says which field it met, and raises nothing but `errors.Error`. What is made of one
-message is bounded, however little of it there is: whoever allocates for a reader tells `Reader.spend` first.
-Leaves to others: which fields an object has.
+A `Reader` is strict, names the unexpected field, and raises only `errors.Error`. The decoded size of a message is
+bounded, however much it expands: callers must charge `Reader.spend` before they allocate.
 """
 
 from __future__ import annotations
@@ -14,19 +13,19 @@ from typing import TypeVar
 from duckraft.engine.errors import OperationalError
 
 END = b"\xff\xff"
-"""Ends an object."""
+"""This marker ends an object."""
 PRESENT = b"\x01"
-"""Stands before an object that might have been missing."""
+"""This byte precedes an optional object that is present."""
 UNSET = 2**64 - 1
-"""An optional index that has no value."""
+"""This value marks an optional index as unset."""
 
 MAX_DECODED_BYTES = 512 << 20
-"""What one message may become at a time: a constant is written once for all its rows, and may hold constants."""
+"""This limits a message's decoded size at any one time. A constant expands to all its rows, and may be nested."""
 
 _END_FIELD = 0xFFFF
 _VARINT_BYTES = 10
 _ELEMENT_BYTES = 64
-"""About what Python needs for an element of a list."""
+"""This is Python's approximate overhead per list element."""
 
 _T = TypeVar("_T")
 
@@ -35,13 +34,13 @@ Bytes = bytes | memoryview
 
 @cache
 def field(number: int) -> bytes:
-    """What stands before the value of a field."""
+    """Encode the field ID that precedes a field's value."""
     return number.to_bytes(2, "little")
 
 
 @lru_cache(maxsize=256)  # Most chunks have the same counts.
 def unsigned(value: int) -> bytes:
-    """A number as ULEB128."""
+    """Encode a number as ULEB128."""
     written = bytearray()
     while value > 0x7F:
         written.append(value & 0x7F | 0x80)
@@ -51,7 +50,7 @@ def unsigned(value: int) -> bytes:
 
 
 def signed(value: int) -> bytes:
-    """A number as SLEB128."""
+    """Encode a number as SLEB128."""
     written = bytearray()
     while not -0x40 <= value < 0x40:
         written.append(value & 0x7F | 0x80)
@@ -61,29 +60,29 @@ def signed(value: int) -> bytes:
 
 
 def text(value: str) -> bytes:
-    """A string. Half a surrogate pair, as in the name of a file, becomes `?`: DuckDB takes only valid UTF-8."""
+    """Encode a string. A lone surrogate, as in a file name, becomes `?`, since DuckDB requires valid UTF-8."""
     data = value.encode(errors="replace")
     return unsigned(len(data)) + data
 
 
 def listed(elements: Iterable[bytes]) -> bytes:
-    """A list of elements that are written."""
+    """Encode a list of already encoded elements."""
     found = list(elements)
     return unsigned(len(found)) + b"".join(found)
 
 
 def pair(key: bytes, value: bytes) -> bytes:
-    """An entry of a map."""
+    """Encode a map entry."""
     return field(0) + key + field(1) + value + END
 
 
 def malformed(what: str) -> OperationalError:
-    """The error for bytes that no DuckDB sends."""
+    """Return the error (08P01) for a malformed message."""
     return OperationalError(f"malformed Quack message: {what}", sqlstate="08P01")
 
 
 class Reader:
-    """Reads one message from its start. at: the offset of the next byte."""
+    """A `Reader` decodes one message from its start. `at` is the offset of the next byte."""
 
     def __init__(self, data: bytes) -> None:
         self.data = data
@@ -92,15 +91,15 @@ class Reader:
 
     @property
     def left(self) -> int:
-        """How many bytes were not read yet."""
+        """Return the number of unread bytes."""
         return len(self.data) - self.at
 
     def error(self, what: str) -> OperationalError:
-        """The error for what is wrong at this place."""
+        """Return the error for malformed input at the current offset."""
         return malformed(f"{what} (at byte {self.at})")
 
     def spend(self, size_bytes: int) -> None:
-        """So much is about to be allocated. Raises OperationalError (54000) if that is too much for one message."""
+        """Charge an upcoming allocation to the budget. Raises OperationalError (54000) if that is exceeded."""
         self._spare_bytes -= size_bytes
         if self._spare_bytes < 0:
             raise OperationalError(
@@ -110,28 +109,28 @@ class Reader:
             )
 
     def forget_spent(self) -> None:
-        """What was made so far is not kept."""
+        """Reset the allocation budget, because the values decoded so far have been released."""
         self._spare_bytes = MAX_DECODED_BYTES
 
     def takes(self, expected: bytes) -> bool:
-        """Whether these bytes come next. If so, they are read."""
+        """Consume `expected` if it comes next, and return whether it did."""
         found = self.data.startswith(expected, self.at)
         if found:
             self.at += len(expected)
         return found
 
     def has(self, number: int) -> bool:
-        """Whether this field comes next. If so, its value does now."""
+        """Consume this field ID if it comes next, and return whether it did."""
         return self.takes(field(number))
 
     def expect(self, number: int, of: str) -> Reader:
-        """This field comes next; the reader, for its value. of: what has the field."""
+        """Consume a required field ID and return this reader. `of` names the enclosing object for errors."""
         if not self.has(number):
             raise self._met(f"field {number} of {of}")
         return self
 
     def end(self, of: str) -> None:
-        """An object ends here."""
+        """Consume the required end marker of an object."""
         if not self.takes(END):
             raise self._met(f"the end of {of}")
 
@@ -143,14 +142,14 @@ class Reader:
         return self.error(f"expected {expected}, but found {met}")
 
     def unsigned(self) -> int:
-        """A number of up to 64 bits."""
+        """Read an unsigned varint of up to 64 bits."""
         value, _ = self._varint()
         if value >> 64:
             raise self.error("a number has more than 64 bits")
         return value
 
     def signed(self) -> int:
-        """A number of up to 64 bits with its sign."""
+        """Read a signed varint of up to 64 bits."""
         value, bits = self._varint()
         value -= (value >> (bits - 1)) << bits
         if not -(2**63) <= value < 2**63:
@@ -158,7 +157,7 @@ class Reader:
         return value
 
     def _varint(self) -> tuple[int, int]:
-        """Its bits, and how many they are."""
+        """Read a varint, and return its raw value and its number of bits."""
         value = bits = 0
         for byte in self.data[self.at : self.at + _VARINT_BYTES]:
             value |= (byte & 0x7F) << bits
@@ -169,46 +168,46 @@ class Reader:
         raise self.error("unterminated number")
 
     def boolean(self) -> bool:
-        """A boolean, or whether an object is there that might be missing."""
+        """Read a boolean, or the presence flag of an optional object."""
         (byte,) = self.take(1)
         if byte > 1:
             raise self.error(f"invalid boolean value {byte}")
         return byte == 1
 
     def take(self, count: int) -> memoryview:
-        """So many bytes, which are not copied."""
+        """Read `count` bytes without copying them."""
         if count > self.left:
             raise self.error(f"expected {count} bytes, but {self.left} are left")
         self.at += count
         return memoryview(self.data)[self.at - count : self.at]
 
     def raw(self, count: int, of: str) -> memoryview:
-        """Raw data that must have so many bytes. of: what it is."""
+        """Read length-prefixed data that must have `count` bytes. `of` names it for errors."""
         told = self.unsigned()
         if told != count:
             raise self.error(f"expected {count} bytes of {of}, but found {told}")
         return self.take(count)
 
     def text(self) -> str:
-        """A string."""
+        """Read a UTF-8 string."""
         try:
             return str(self.take(self.unsigned()), "utf-8")
         except UnicodeDecodeError:
             raise self.error("a string is not valid UTF-8") from None
 
     def repeated(self, count: int, one: Callable[[], _T]) -> tuple[_T, ...]:
-        """So many elements, of which `one` reads each."""
+        """Read `count` elements by calling `one` for each."""
         if count > self.left:
             raise self.error(f"expected {count} elements, but {self.left} bytes are left")
         self.spend(count * _ELEMENT_BYTES)
         return tuple(one() for _ in range(count))
 
     def listed(self, one: Callable[[], _T]) -> tuple[_T, ...]:
-        """A list, of whose elements `one` reads each."""
+        """Read a length-prefixed list by calling `one` for each element."""
         return self.repeated(self.unsigned(), one)
 
     def pair(self, value: Callable[[], _T]) -> tuple[str, _T]:
-        """An entry of a map from strings."""
+        """Read a map entry that has a string key."""
         key = self.expect(0, "a pair").text()
         self.expect(1, "a pair")
         found = key, value()

@@ -1,7 +1,7 @@
-"""Logical types as bytes: {100: id, 101: what more there is to say}.
+"""This module encodes and decodes logical types: {100: ID, 101: extra type info}.
 
-Promises: a type that is read is one that DuckDB could have made, and is nested no deeper than Arrow takes it.
-Leaves to others: which types a client knows (`types.py`).
+A decoded type is one that DuckDB could have produced, and is nested no deeper than Arrow allows. `types.py` determines
+which types a client supports.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from .types import LISTS, STRUCTS, Id, LogicalType
 MAX_NESTING = 48
 _CHAR = 24
 _TYPE_BYTES = 512
-"""About what Python needs for a type."""
+"""This is Python's approximate overhead per type."""
 
 
 class _Info(IntEnum):
-    """Which fields follow."""
+    """`_Info` is the kind of extra type info, which determines the fields that follow."""
 
     ALIAS = 1
     DECIMAL = 2
@@ -44,7 +44,7 @@ _POSSIBLE = {Id.VARCHAR: _Info.COLLATION, Id.GEOMETRY: _Info.CRS}
 
 
 def type_bytes(kind: LogicalType) -> bytes:
-    """A type as it is sent."""
+    """Encode a type."""
     start = field(100) + unsigned(kind.id)
     info = _POSSIBLE[kind.id] if kind.collation or kind.crs else _NEEDED.get(kind.id, _Info.ALIAS)
     if info is _Info.ALIAS and not kind.alias:
@@ -77,7 +77,7 @@ def _details(kind: LogicalType, info: _Info) -> bytes:
 
 
 def read_type(reader: Reader, depth: int = 0) -> LogicalType:
-    """The type that comes next. depth: in how many it stands. Raises errors.Error."""
+    """Decode the next type, which is nested `depth` levels deep. Raises errors.Error."""
     if depth > MAX_NESTING:
         raise reader.error(f"type is nested more than {MAX_NESTING} levels deep")
     reader.spend(_TYPE_BYTES)

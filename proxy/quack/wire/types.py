@@ -1,7 +1,7 @@
-"""DuckDB's logical types as Quack has them: from their names, back to SQL, and what each client knows of them.
+"""This module models DuckDB's logical types for Quack: parsing, SQL names and support by client version.
 
-Promises: two types are equal where DuckDB's are, so whatever their collations.
-Leaves to others: their bytes (`type_bytes.py`), and those of their values (`writing.py`, `reading.py`).
+As in DuckDB, type equality ignores collations. `type_bytes.py` encodes types, and `writing.py` and `reading.py` handle
+their values.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from duckraft.engine.types import quote_identifier, quote_string
 
 
 class Id(IntEnum):
-    """What kind of type one is, by DuckDB's numbers. The names are those of SQL."""
+    """`Id` lists DuckDB's logical type IDs under their SQL names."""
 
     NULL = 1
     BOOLEAN = 10
@@ -62,13 +62,13 @@ class Id(IntEnum):
 
 
 STRINGS = frozenset({Id.VARCHAR, Id.BLOB, Id.BIT, Id.BIGNUM, Id.GEOMETRY})
-"""Types whose values are bytes of any length."""
+"""The values of these types are variable-length byte strings."""
 STRUCTS = frozenset({Id.STRUCT, Id.TUPLE, Id.UNION, Id.VARIANT})
-"""Types whose vectors have one for each member."""
+"""A vector of these types has one child vector per member."""
 LISTS = frozenset({Id.LIST, Id.MAP})
 
 JSON = "JSON"
-"""The alias that makes a VARCHAR JSON."""
+"""This alias marks a VARCHAR as JSON."""
 
 _MAX_ARRAY_SIZE = 100_000
 _MAX_DIGITS = 38
@@ -78,11 +78,11 @@ _BY_NAME = {_SPELLED_OUT.get(one, one.name): one for one in Id}
 
 @dataclass(frozen=True, slots=True)
 class LogicalType:
-    """A type.
+    """A `LogicalType` is a DuckDB type.
 
-    children, names: the members of a STRUCT, TUPLE, UNION or VARIANT, of which a UNION's first is its tag; or, without
-    a name, the element of a LIST or ARRAY, and the STRUCT(key, value) of a MAP. size: the length of an ARRAY, the
-    digits of a DECIMAL. labels: the values of an ENUM. crs: the reference system of a GEOMETRY.
+    `children` and `names` are the members of a STRUCT, TUPLE, UNION or VARIANT; a UNION's first member is its tag. A
+    LIST or ARRAY has its element as one unnamed child, and a MAP has STRUCT(key, value). `size` is an ARRAY's length or
+    a DECIMAL's precision. `labels` are an ENUM's values, and `crs` is a GEOMETRY's coordinate reference system.
     """
 
     id: Id
@@ -97,22 +97,22 @@ class LogicalType:
 
     @property
     def child(self) -> LogicalType:
-        """The element of a LIST, MAP or ARRAY."""
+        """Return the element type of a LIST, MAP or ARRAY."""
         return self.children[0]
 
     @property
     def members(self) -> Iterator[tuple[str, LogicalType]]:
-        """Names and types of the members."""
+        """Return the name and type of each member."""
         return zip(self.names, self.children, strict=True)
 
     @property
     def is_tuple(self) -> bool:
-        """Whether it has members without names. Before DuckDB 2.0 that is a STRUCT."""
+        """Return whether the type has unnamed members. Before DuckDB 2.0 such a type is a STRUCT."""
         return self.id is Id.TUPLE or (self.id is Id.STRUCT and "" in self.names)
 
     @property
     def is_sound(self) -> bool:
-        """Whether DuckDB could have made it of its parts."""
+        """Return whether the type's parameters and members are valid in DuckDB."""
         match self.id:
             case Id.DECIMAL:
                 return 1 <= self.size <= _MAX_DIGITS and self.scale <= self.size
@@ -134,7 +134,7 @@ class LogicalType:
 
     @property
     def sql(self) -> str:
-        """Its name in SQL."""
+        """Return the type's SQL name."""
         match self.id:
             case Id.NULL:
                 return '"NULL"'
@@ -161,7 +161,7 @@ class LogicalType:
         return _SPELLED_OUT.get(self.id, self.id.name)
 
     def walk(self) -> Iterator[LogicalType]:
-        """Itself, and all types inside it."""
+        """Yield this type and all types nested in it."""
         yield self
         for child in self.children:
             yield from child.walk()
@@ -176,7 +176,7 @@ def _list(element: LogicalType) -> LogicalType:
 
 
 TAG = LogicalType(Id.UTINYINT)
-"""The first member of a UNION."""
+"""This is the type of a UNION's tag, its first member."""
 
 _INDEX = LogicalType(Id.UINTEGER)
 VARIANT = replace(
@@ -191,7 +191,7 @@ VARIANT = replace(
 
 
 def logical_type(name: str) -> LogicalType:
-    """The type that DuckDB calls so. Raises NotSupportedError if it is not known here, else ProgrammingError."""
+    """Parse a DuckDB type name. Raises NotSupportedError if it is unknown, and ProgrammingError if invalid."""
     found = _of(parse_type(name))
     for kind in found.walk():
         if not kind.is_sound:
@@ -232,10 +232,10 @@ def _of(parsed: Type) -> LogicalType:
 
 
 def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> LogicalType:
-    """The type as clients of a version are told it. Raises NotSupportedError if they have nothing like it.
+    """Return the type to report to clients of `version`. Raises NotSupportedError if they have no equivalent.
 
-    DuckDB 1.5 has a TIMESTAMPTZ_NS in microseconds, and a TUPLE as a STRUCT without names. is_stored: whether it is
-    that of a table's column, which must have names there.
+    DuckDB 1.5 gets a TIMESTAMPTZ_NS in microseconds, and a TUPLE as an unnamed STRUCT. `is_stored` marks a table
+    column, whose STRUCT members must have names.
     """
     if version > 1:
         return kind
@@ -254,5 +254,5 @@ def known_to(kind: LogicalType, version: int, *, is_stored: bool = False) -> Log
 
 
 def element_names(kind: LogicalType) -> tuple[str, ...]:
-    """What DuckDB calls the members of a TUPLE where they must have names."""
+    """Return the names that DuckDB gives a TUPLE's members where names are required."""
     return tuple(f"element{number}" for number in range(1, len(kind.children) + 1))

@@ -1,9 +1,8 @@
-"""Python's values, as DuckDB's client and the engine's commands give them, as arrays that can be written.
+"""This module converts Python values, as DuckDB's client and the engine return them, to encodable Arrow arrays.
 
-This is the road of the few rows that are values before anybody asks for Arrow: counts, the answers of admin commands,
-rows that were read for their locks.
-Promises: what cannot be told from such a value is refused, not guessed.
-Leaves to others: the values that the engine makes Arrow of without a loss (`engine/gateway/results/arrow.py`).
+It serves the few rows that are already Python values: counts, results of admin commands, and locking reads. A type
+whose Python values are ambiguous is rejected rather than guessed. `engine/gateway/results/arrow.py` converts the values
+that the engine already maps to Arrow losslessly.
 """
 
 from __future__ import annotations
@@ -43,7 +42,7 @@ _AS_EXPORTED = {Id.INTERVAL: pa.month_day_nano_interval(), Id.BIT: pa.binary()}
 
 
 def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
-    """The array of some values. Raises NotSupportedError."""
+    """Convert Python values of type `kind` to an array. Raises NotSupportedError."""
     if all(value is None for value in values):
         return pa.nulls(len(values), arrow_type(kind))
     if kind.id in (Id.UNION, Id.VARIANT):
@@ -83,9 +82,9 @@ def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
 
 
 def _entries(value: Any, kind: LogicalType) -> Sequence[Any]:
-    """The elements of a list, or the pairs of a map."""
+    """Return the elements of a list, or the key-value pairs of a map."""
     if kind.id is Id.LIST:
         return list(value)
-    if kind.child.child.children:  # Such keys are none of a dict: DuckDB's client gives two lists.
+    if kind.child.child.children:  # Nested keys cannot be dict keys, so DuckDB's client returns two lists.
         return list(zip(value.get("key", ()), value.get("value", ()), strict=True))
     return list(value.items())

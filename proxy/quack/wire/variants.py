@@ -1,9 +1,10 @@
-"""Values of VARIANT, between the members that DuckDB keeps and Parquet's encoding, which is what its Arrow has.
+"""This module converts VARIANT values between DuckDB's internal members and Parquet's encoding, which Arrow uses.
 
-DuckDB keeps for each row a list of nodes, each with its type and the place of its bytes; a list of the children of
-all objects and arrays; and a list of keys. Parquet has one tree of bytes, and the keys beside it.
-Promises: no value changes. But Parquet has fewer types: an unsigned integer becomes a signed one, a decimal may have
-another precision, and the keys of an object may change places. Other types are refused, as by DuckDB's Arrow.
+For each row, DuckDB stores a list of nodes with their types and byte offsets, a list of the children of all objects and
+arrays, and a list of keys. Parquet stores one tree of bytes and a separate list of keys.
+
+Values are preserved, but Parquet has fewer types: an unsigned integer becomes signed, a decimal's precision may change,
+and an object's keys may be reordered. Other types are rejected, as in DuckDB's Arrow export.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from .types import VARIANT
 
 _MAX_NESTING = 200
 _NODE_BYTES = 256
-"""About what Python needs for a node."""
+"""This is Python's approximate overhead per node."""
 
-# DuckDB's types of nodes, and Parquet's primitive types.
+# These are DuckDB's node types and Parquet's primitive types.
 _DECIMAL, _VARCHAR, _BLOB, _UUID, _OBJECT, _ARRAY = 15, 16, 17, 18, 29, 30
 _P_INT64, _P_DECIMAL16, _P_BINARY, _P_STRING, _P_UUID = 6, 10, 15, 16, 20
 _P_DECIMAL_BYTES = {8: 4, 9: 8, _P_DECIMAL16: 16}
@@ -45,7 +46,7 @@ _SAME_BYTES = (
     (25, 19, 8),  # TIMESTAMP_NS
     (27, 12, 8),  # TIMESTAMPTZ
 )
-"""DuckDB's type, Parquet's, and the size of a value that both write alike."""
+"""Each entry has DuckDB's type, Parquet's type, and the size of a value that both encode identically."""
 _FROM_PARQUET = {theirs: (ours, size) for ours, theirs, size in _SAME_BYTES}
 _TO_PARQUET = {ours: (theirs, size) for ours, theirs, size in _SAME_BYTES}
 _OTHER_INTEGERS = {
@@ -56,7 +57,7 @@ _OTHER_INTEGERS = {
     11: (8, False),
     12: (16, False),
 }
-"""By DuckDB's type: the size, and whether it has a sign."""
+"""This maps each of DuckDB's other integer types to its size and whether it is signed."""
 
 _MEMBERS = pa.struct([(name, arrow_type(part)) for name, part in VARIANT.members])
 
@@ -70,7 +71,7 @@ def _decimal_bytes(digits: int) -> int:
 
 
 def as_members(array: pa.Array, valid: Valid) -> pa.Array:
-    """DuckDB's members of the values that its own Arrow has."""
+    """Convert VARIANT values that DuckDB exported to Arrow into its internal members."""
     rows = zip(array.field(0).to_pylist(), array.field(1).to_pylist(), strict=True)
     return pa.array(
         [_Flattened(*row).members if valid is None or valid[at] else None for at, row in enumerate(rows)],
@@ -79,7 +80,7 @@ def as_members(array: pa.Array, valid: Valid) -> pa.Array:
 
 
 class _Flattened:
-    """One value of Parquet's encoding, which DuckDB has written, as DuckDB's members."""
+    """`_Flattened` converts one Parquet-encoded value, written by DuckDB, to DuckDB's internal members."""
 
     def __init__(self, metadata: bytes, value: bytes) -> None:
         size = (metadata[0] >> 6) + 1
@@ -141,7 +142,7 @@ class _Flattened:
 
 
 def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.Array:
-    """The values that a client has sent as these members, as DuckDB's Arrow has them. Raises errors.Error."""
+    """Convert the VARIANT members that a client has sent to Parquet's encoding. Raises errors.Error."""
     reader.spend(
         sum(len(member.values) for member in members[:3]) * _NODE_BYTES + len(members[0]) * _NODE_BYTES
     )
@@ -151,13 +152,13 @@ def as_parquet(reader: Reader, members: Sequence[pa.Array], valid: Valid) -> pa.
             _Tree(reader, *row).encoded() if valid is None or valid[at] else None
             for at, row in enumerate(rows)
         ]
-    except (IndexError, TypeError, AttributeError):  # An index leads nowhere, or to a NULL.
+    except (IndexError, TypeError, AttributeError):  # An index is out of range or points to a NULL.
         raise reader.error("the parts of a VARIANT are inconsistent") from None
     return pa.array(trees, arrow_type(VARIANT))
 
 
 class _Tree:
-    """One value as DuckDB's members, which an outsider has written, in Parquet's encoding."""
+    """A `_Tree` converts one untrusted value from DuckDB's internal members to Parquet's encoding."""
 
     def __init__(
         self, message: Reader, keys: list[str], children: list[Any], nodes: list[Any], data: bytes
@@ -169,7 +170,7 @@ class _Tree:
         self._data = data
 
     def encoded(self) -> tuple[bytes, bytes]:
-        """Its metadata and its value. All sizes have four bytes."""
+        """Return the encoded metadata and value. All sizes are written with four bytes."""
         head = b"\xc1" + _words([len(self._keys), *accumulate(map(len, self._keys), initial=0)])
         return head + b"".join(self._keys), self._node(0, 0)
 
@@ -178,7 +179,7 @@ class _Tree:
             raise malformed(f"VARIANT is nested more than {_MAX_NESTING} levels deep")
         kind, data = self._nodes[index]["type_id"], Reader(self._data)
         data.take(self._nodes[index]["byte_offset"])
-        # Nodes may be each other's children in any way: each is paid for whenever it is written.
+        # Nodes may be shared or cyclic, so each is charged every time it is written.
         self._message.spend(_NODE_BYTES)
         written = self._nested(kind, data, depth) if kind in (_OBJECT, _ARRAY) else _primitive(kind, data)
         self._message.spend(len(written))

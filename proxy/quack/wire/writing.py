@@ -1,9 +1,9 @@
-"""Arrow arrays as flat vectors.
+"""This module encodes Arrow arrays as flat vectors.
 
-A whole array is converted at once, and each chunk's vector is then cut out of that: no Python runs for a value, but
-for those of a VARIANT. Takes the Arrow of `engine/gateway/results/lossless.py`, and what `arriving.py` says.
-Promises: the members of a NULL are NULL, as DuckDB needs them.
-Leaves to others: how many rows a vector may have (`chunks.py`).
+A whole array is converted at once, and each chunk's vector is sliced from the result, so no Python code runs per value
+except for VARIANT. It accepts the Arrow types of `engine/gateway/results/lossless.py` and `arriving.py`.
+
+The members of a NULL are written as NULL, as DuckDB requires. `chunks.py` limits the rows per vector.
 """
 
 from __future__ import annotations
@@ -21,10 +21,10 @@ from .types import LISTS, STRINGS, STRUCTS, Id, LogicalType
 from .variants import as_members
 
 Cut = Callable[[int, int], list[Bytes]]
-"""Gives the pieces of what is written for the rows from a start up to a stop."""
+"""A `Cut` returns the encoded pieces of the rows from a start index up to a stop index."""
 
 _PACKS_STRINGS_FROM = 3
-"""The version whose clients read the packed form."""
+"""Clients read the packed string form from this protocol version on."""
 _WKB = field(99) + unsigned(1)
 _ALL_VALID = field(100) + b"\x00"
 _MASKED = field(100) + b"\x01" + field(101)
@@ -32,7 +32,7 @@ _VALUES = field(102)
 
 
 def vector(array: pa.Array, kind: LogicalType, version: int, above: Valid = None) -> Cut:
-    """The vectors of an array. above: which rows are valid in what it is a part of. Raises errors.Error."""
+    """Return a function that encodes slices of `array`. `above` is the parent's validity. Raises errors.Error."""
     array = storage(array)
     if pa.types.is_union(array.type):
         array = _tagged(array, kind)
@@ -94,7 +94,7 @@ def _packed_strings(array: pa.Array, valid: Valid) -> Cut:
 
 
 def _tagged(array: pa.Array, kind: LogicalType) -> pa.Array:
-    """A sparse union, with the member before its own that stands for NULL, as a struct of its tag and members."""
+    """Convert a sparse union, whose extra first member may stand for NULL, to a struct of its tag and members."""
     codes = numbers(array, np.uint8)
     members = [array.field(at) for at in range(array.type.num_fields)]
     if len(members) == len(kind.children):
