@@ -1,6 +1,6 @@
 """This module builds HTML safely: all text is escaped unless this module produced it.
 
-    element("a", "Ada & Bo", href="/x")      <a href="/x">Ada &amp; Bo</a>
+element("a", "Ada & Bo", href="/x")      <a href="/x">Ada &amp; Bo</a>
 """
 
 from __future__ import annotations

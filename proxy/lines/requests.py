@@ -194,9 +194,7 @@ def read_line(line: bytes) -> Request | None:
     try:
         fields = _decoder.decode(text)
         if "\\u" in text:
-            json.dumps(
-                fields, ensure_ascii=False
-            ).encode()  # Escapes may encode an unpaired surrogate.
+            json.dumps(fields, ensure_ascii=False).encode()  # Escapes may encode an unpaired surrogate.
     except RecursionError:
         return Malformed(_protocol_error("JSON is nested too deeply"))
     except UnicodeEncodeError:

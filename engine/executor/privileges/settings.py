@@ -97,9 +97,7 @@ def admin(checker: Checker, statement: Statement) -> None:
     if command is not None and command.words == ("RESTORE", "TABLE"):
         names = command.grammar.parse(statement.text).names
         if "name" in names and not _is_usual_name(names["name"], names["table"]):
-            checker.judge.require(
-                Right.DEFINE
-            )  # A new name can hide a file, or a name in another schema.
+            checker.judge.require(Right.DEFINE)  # A new name can hide a file, or a name in another schema.
 
 
 def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:

@@ -66,9 +66,7 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     if shards is None or shards >= len(names):
         return tuple(names)
     chosen = least_burdened(context.gateway, names)[:shards]
-    return tuple(
-        name for name in names if name in chosen
-    )  # A fixed order puts equal keys in the same group.
+    return tuple(name for name in names if name in chosen)  # A fixed order puts equal keys in the same group.
 
 
 def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
