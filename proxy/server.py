@@ -10,6 +10,7 @@ new clients, closes idle connections at once, lets running work finish, and canc
 from __future__ import annotations
 
 import asyncio
+import errno
 import os
 import socket
 import ssl
@@ -355,7 +356,7 @@ class Server:
 
 
 def _remove_stale(path: str) -> None:
-    """Remove a Unix socket file left by a dead server. A live server's socket is left in place."""
+    """Remove a Unix socket file left by a dead server. Raises OSError if its server is alive."""
     with socket.socket(socket.AF_UNIX) as probe:
         try:
             probe.connect(path)
@@ -363,3 +364,5 @@ def _remove_stale(path: str) -> None:
             Path(path).unlink(missing_ok=True)
         except OSError:
             return
+        else:  # asyncio would replace the socket, and take that server's new clients.
+            raise OSError(errno.EADDRINUSE, "Address already in use")

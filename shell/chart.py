@@ -93,11 +93,8 @@ def _position(place: object) -> float | None:
 
 def _distinct(names: Sequence[str]) -> list[str]:
     """Return the column names with a numeric suffix on repeated names."""
-    found: list[str] = []
-    for name in names:
-        count = found.count(name)
-        found.append(f"{name}_{count}" if count else name)
-    return found
+    counts = (names[:at].count(name) for at, name in enumerate(names))
+    return [f"{name}_{count}" if count else name for name, count in zip(names, counts, strict=True)]
 
 
 def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:

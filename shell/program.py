@@ -77,9 +77,9 @@ def _run(shell: Interpreter, steps: Sequence[Step], interactive: bool, single_tr
                 return quit_.code or exit_codes.FINE
             return run_prompt(shell)
         run_steps(shell, steps or [Step("-", is_file=True)], single_transaction)
-        return shell.exit_code
     finally:
         _close(shell)
+    return shell.exit_code  # Closing the output can still fail.
 
 
 def _run_startup_script(shell: Interpreter) -> None:

@@ -51,6 +51,8 @@ class Belongings:
                 self._tables.pop(_name(lexemes[2:]), None)
             case ["PREPARE", _, *_]:
                 self._prepared[lexemes[1].identifier] = None
+            case ["DEALLOCATE", *_, "ALL"]:
+                self._prepared.clear()
             case ["DEALLOCATE", _, *_]:
                 self._prepared.pop(lexemes[-1].identifier, None)
 

@@ -203,7 +203,8 @@ class Runner:
         return Result((), "", rowcount=count)
 
     def _before(self, sql: str) -> None:
-        """With `autocommit` off, begin a transaction for a statement, or commit an implicit read-only one before DDL."""
+        """With `autocommit` off, begin a transaction for a statement, or commit an implicit read-only one before
+        DDL."""
         kind = classify(sql).kind
         if not self.session.in_transaction:
             if kind in _READS or kind in _CHANGES:

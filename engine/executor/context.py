@@ -212,7 +212,8 @@ class Context:
             self.group_sessions.give_up()
 
     def _note_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
-        """Make a read lock revocable if requested, or if the user may not write the table (for the catalog, any table)."""
+        """Make a read lock revocable if requested, or if the user may not write the table (for the catalog, any
+        table)."""
         may_write = self.gateway.access.may_write(self.client, None if table is None else table.key)
         if not may_write or self.own_settings.get(REVOCABLE_READS) == "on":
             revoke = partial(self.limits.revoke, transaction)

@@ -17,7 +17,8 @@ SWITCHES = "duckraft_switches"
 
 
 def check(context: Context, statement: Statement) -> None:
-    """Raise SerializationError if the expected catalog is stale, and a statement accesses rows or begins a transaction."""
+    """Raise SerializationError if the expected catalog is stale, and a statement accesses rows or begins a
+    transaction."""
     catalog = context.gateway.catalog
     version, switches = catalog.version, context.switches
     if switches is not None and catalog.resharding.switch not in switches and statement.kind in ABOUT_ROWS:

@@ -22,6 +22,12 @@ def is_true(text: str) -> bool:
     raise CommandError(f'invalid condition "{text}": expected true or false')
 
 
+def is_ignored(shell: Interpreter, command: str) -> bool:
+    """Return whether the arguments of a command cannot matter, so that their backquoted programs must not run."""
+    branches = shell.source.branches
+    return branches[-1].settled if branches and command == "\\elif" else shell.source.skips
+
+
 def _if(shell: Interpreter, words: list[str]) -> None:
     source = shell.source
     if source.skips:

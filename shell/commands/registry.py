@@ -142,7 +142,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
             command.reading,
             several,
             shell.settings.variables,
-            lambda program: output_of(shell, program),
+            lambda program: "false" if conditions.is_ignored(shell, name) else output_of(shell, program),
         )
     except UnfinishedQuoteError as error:
         raise CommandError(f"{name}: {error}") from None

@@ -136,7 +136,7 @@ def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown
     return [
         _Shown(
             show_controls(column.name),
-            column.type.strip('"').lower(),
+            show_controls(column.type.strip('"').lower()),
             found,
             parse_type(column.type).is_number,
         )

@@ -17,6 +17,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
+from duckraft.proxy.address import Address
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
@@ -264,3 +265,11 @@ def test_a_log_in_has_its_time_whatever_is_sent_meanwhile(database: Database, tm
                     break
                 time.sleep(0.01)
             until(lambda: not running.server.connections)
+
+
+def test_the_unix_socket_of_a_live_server_is_not_taken_over(tmp_path: Path) -> None:
+    address = Address(path=str(tmp_path / "s"))
+    with Database.open(shards=1) as database, serving(database, LinesConnection, address) as running:
+        listening = running.server.listen(LinesConnection, address)
+        with pytest.raises(OperationalError, match="already in use"):
+            asyncio.run_coroutine_threadsafe(listening, running.server.loop).result(60)

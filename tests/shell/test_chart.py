@@ -72,3 +72,7 @@ def test_a_single_column_is_drawn_in_the_order_of_its_rows() -> None:
 def test_no_numbers_make_no_chart() -> None:
     assert chart_of([Column("a", ""), Column("b", "")], [("x", True), ("y", None)]) is None
     assert chart_of([Column("a", "")], []) is None
+
+
+def test_columns_of_one_name_are_all_drawn() -> None:
+    assert "x_2" in _drawn("name x x x", [("a", 1, 2, 3)])

@@ -67,3 +67,7 @@ def test_a_refused_log_in_is_not_repeated() -> None:
     with pytest.raises(OperationalError):
         open_again(restarting.session, 60, print)
     assert restarting.attempts == 1
+
+
+def test_deallocated_statements_are_not_reported_as_lost() -> None:
+    assert told("PREPARE p AS SELECT 1", "DEALLOCATE ALL") == ""

@@ -103,7 +103,8 @@ def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
 
 
 def _learn_definitions(sites: Sites, task: Task) -> None:
-    """Copy the groups' own DDL text into the catalog, where it serves to detect whether a group has applied a change."""
+    """Copy the groups' own DDL text into the catalog, where it serves to detect whether a group has applied a
+    change."""
     gateway = sites.context.gateway
     for name in task.names:
         one = gateway.catalog.grouped.get(name)

@@ -176,7 +176,7 @@ class Mover:
         return None
 
     def _has_fenced(self, site: str) -> bool:
-        timeout_s = min(FENCE_S * 2 ** (self._rounds // _PATIENT_ROUNDS), _FENCE_MAX_S)
+        timeout_s = min(FENCE_S * 2 ** min(self._rounds // _PATIENT_ROUNDS, 30), _FENCE_MAX_S)
         in_the_way = (
             self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
         )

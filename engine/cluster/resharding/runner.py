@@ -107,7 +107,7 @@ class _Runner:
             tasks.log.info("task %d: %s", self._number, error.message)
             with suppress(Error):
                 self._after(error)
-            self._closing.wait(min(0.05 * 2**self._failures, 2.0))
+            self._closing.wait(min(0.05 * 2 ** min(self._failures, 30), 2.0))
             self._failures = min(self._failures + 1, 2 * _TRIES)
 
     def _task(self) -> Task | None:

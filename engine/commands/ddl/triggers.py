@@ -113,7 +113,8 @@ def _judged(gateway: Gateway, definition: Definition) -> Definition:
 
 
 def _bare(gateway: Gateway, sql: str) -> str:
-    """Blank out this database's name where it qualifies another name, since the schema-only copy is named differently."""
+    """Blank out this database's name where it qualifies another name, since the schema-only copy is named
+    differently."""
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes[1:], 1):
         is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."

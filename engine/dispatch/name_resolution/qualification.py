@@ -114,7 +114,8 @@ class Qualifier:
         return is_beside and _same(place, own)
 
     def _of_missing(self, reference: Reference) -> Iterator[Edit]:
-        """Yield edits for an unresolved name: a method call `x.f()`, or an object that must stay hidden from the path."""
+        """Yield edits for an unresolved name: a method call `x.f()`, or an object that must stay hidden from the
+        path."""
         *qualifiers, last = reference.name
         if reference.receiver is not None:
             place = self._find(Reference(Sort.FUNCTION, (last,), 0, 0), self._places)

@@ -199,7 +199,8 @@ class RowChange:
 
 @dataclass(frozen=True, slots=True)
 class TableKeys:
-    """These are a table's global unique keys, its foreign keys (`parents`), and those that reference it (`children`)."""
+    """These are a table's global unique keys, its foreign keys (`parents`), and those that reference it
+    (`children`)."""
 
     uniques: tuple[Unique, ...] = ()
     parents: tuple[Link, ...] = ()

@@ -53,6 +53,6 @@ class Outbox:
 
     def refused(self, now: float) -> bool:
         """Schedule a retry after a failed delivery, and return whether it is the first failure in a row."""
-        self._next_at = now + min(FIRST_S * 2**self._failures, LONGEST_S)
+        self._next_at = now + min(FIRST_S * 2 ** min(self._failures, 30), LONGEST_S)
         self._failures += 1
         return self._failures == 1

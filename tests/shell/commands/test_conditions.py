@@ -70,3 +70,13 @@ def test_wrong_ladders_are_told(shell: Interpreter, capsys: Capture, script: str
         shell.run_text(script, "a.sql")
     assert message in capsys.readouterr().err
     assert shell.exit_code == exit_codes.USAGE
+
+
+def test_a_condition_that_cannot_matter_runs_no_program(
+    shell: Interpreter, capsys: Capture, tmp_path
+) -> None:
+    touch = f"`touch {tmp_path}/ran; echo 1`"
+    shell.run_text(
+        f"\\if 0\n\\if {touch}\n\\endif\n\\elif `echo 1`\n\\echo yes\n\\elif {touch}\n\\endif", "a.sql"
+    )
+    assert (capsys.readouterr().out, (tmp_path / "ran").exists()) == ("yes\n", False)

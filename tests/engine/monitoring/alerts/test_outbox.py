@@ -67,3 +67,9 @@ def test_memory_is_bounded(waiting: Outbox) -> None:
     for at in range(3, 2000):
         waiting.add(event(at))
     assert len(waiting.due(now=2000)) == outbox.WAITING
+
+
+def test_the_backoff_survives_any_number_of_failures(waiting: Outbox) -> None:
+    for _ in range(2000):
+        waiting.refused(now=3)
+    assert waiting.due(now=3 + outbox.LONGEST_S) == (event(1), event(2))
