@@ -14,7 +14,7 @@ from .admin.measurements.metrics import DATABASE_METRICS
 from .catalog.model import Table, UniqueKey
 from .dispatch.reconnection import when_up
 from .errors import InterfaceError, OperationalError, ProgrammingError
-from .forking import stays_here
+from .forking import guard_against_fork
 from .gateway.gateway import Gateway
 from .gateway.instance import open_instance
 from .gateway.services.access_control import EMBEDDED
@@ -60,11 +60,11 @@ class Database:
         self._main = main
         self._closed = False
         self._lock = threading.Lock()
-        stays_here(self)
+        guard_against_fork(self)
         gateway.open_alerts_session = self._alerts_session
-        gateway.moot_alerts = partial(_moot_alerts, gateway)
+        gateway.moot_alerts = partial(_inactive_alerts, gateway)
         gateway.monitor.watch(DATABASE_METRICS, gateway)
-        gateway.open_session = self._session_beside
+        gateway.open_session = self._internal_session
         gateway.statistics.locate = partial(_locate, gateway)
         gateway.open_backups = lambda: self._backup_service
         self._subscriber: SubscriptionService | None = None
@@ -294,7 +294,7 @@ class Database:
         session.is_counted = False
         return session
 
-    def _session_beside(self, client: Client) -> PrimarySession:
+    def _internal_session(self, client: Client) -> PrimarySession:
         """Open an internal session that works on behalf of another session. No rows are uploaded to it."""
         session = self.session(client)
         session.is_counted = False
@@ -334,11 +334,11 @@ class Database:
         self.close()
 
 
-def _moot_alerts(gateway: Gateway) -> set[str]:
+def _inactive_alerts(gateway: Gateway) -> set[str]:
     # Imported lazily: most programs never evaluate alerts.
-    from .admin.measurements.inactive_alerts import moot_alerts
+    from .admin.measurements.inactive_alerts import inactive_alert_keys
 
-    return moot_alerts(gateway)
+    return inactive_alert_keys(gateway)
 
 
 def _locate(

@@ -1,9 +1,9 @@
 """This module keeps a forked child from using database objects whose threads and locks remain in the parent.
 
-Objects that belong to one process register with `stays_here` when they are created. In a forked child, any use of such
-an object raises InterfaceError. Closing it, leaving its `with` block or dropping it does nothing, so the parent's
-files, locks and sockets are unaffected. Objects that the child opens itself work normally. Until a process forks,
-registration is the only cost.
+Objects that belong to one process register with `guard_against_fork` when they are created. In a forked child, any use
+of such an object raises InterfaceError. Closing it, leaving its `with` block or dropping it does nothing, so the
+parent's files, locks and sockets are unaffected. Objects that the child opens itself work normally. Until a process
+forks, registration is the only cost.
 """
 
 from __future__ import annotations
@@ -15,16 +15,16 @@ from weakref import WeakKeyDictionary
 
 from .errors import InterfaceError
 
-_living: WeakKeyDictionary[Any, Callable[[Any], None] | None] = WeakKeyDictionary()
+_guarded: WeakKeyDictionary[Any, Callable[[Any], None] | None] = WeakKeyDictionary()
 
 
-def stays_here(thing: Any, release: Callable[[Any], None] | None = None) -> None:
+def guard_against_fork(thing: Any, release: Callable[[Any], None] | None = None) -> None:
     """Register an object that a forked child must not use.
 
     `release` is called in the child to drop its copies of resources, such as descriptors. It must not affect the
     parent.
     """
-    _living[thing] = release
+    _guarded[thing] = release
 
 
 class _Inherited:
@@ -35,16 +35,16 @@ class _Inherited:
             return _do_nothing
         if name.startswith("__") or isinstance(getattr(type(self), name, None), type):
             return object.__getattribute__(self, name)  # For example, a connection's exception classes.
-        raise _forked()
+        raise _fork_error()
 
     def __enter__(self) -> NoReturn:
-        raise _forked()
+        raise _fork_error()
 
     def __exit__(self, *_: object) -> None:
         pass
 
     def __iter__(self) -> NoReturn:
-        raise _forked()
+        raise _fork_error()
 
     def __del__(self) -> None:
         pass
@@ -54,7 +54,7 @@ def _do_nothing() -> None:
     pass
 
 
-def _forked() -> InterfaceError:
+def _fork_error() -> InterfaceError:
     return InterfaceError(
         "cannot use this object in a forked process: open a new connection in the child, or use the spawn "
         "start method",
@@ -63,7 +63,7 @@ def _forked() -> InterfaceError:
     )
 
 
-def leave(thing: Any) -> None:
+def disable_inherited(thing: Any) -> None:
     """Disable an object of the parent in a forked child. Release callbacks use this for unregistered objects."""
     import ctypes
 
@@ -75,12 +75,12 @@ def leave(thing: Any) -> None:
 
 
 def _in_child() -> None:
-    things = dict(_living)
-    _living.clear()
+    things = dict(_guarded)
+    _guarded.clear()
     for thing, release in things.items():
         if release is not None:
             release(thing)
-        leave(thing)
+        disable_inherited(thing)
 
 
 os.register_at_fork(after_in_child=_in_child)

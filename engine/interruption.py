@@ -6,7 +6,7 @@ session.
 A cancel is never lost, whether the statement is between steps, planning, waiting for a lock or waiting for a slow
 client. Long steps poll `check`, and DuckDB is interrupted repeatedly until the statement notices. The statement is then
 left to unwind, unless it keeps working. Irreversible steps such as commits are not interrupted, and neither is cleanup
-(`undisturbed`). A cancel never affects the next statement.
+(`uninterruptible`). A cancel never affects the next statement.
 
 `gateway/connections` decides which connections to interrupt, and `session.py` issues the cancels.
 """
@@ -251,7 +251,7 @@ class Running:
         if self._state is _State.STOPPABLE and not is_stoppable:
             self._become(_State.DECIDED)
 
-    def go_on(self) -> None:
+    def allow_cancel(self) -> None:
         """Make the statement cancelable again for a reversible step. Raises QueryCanceledError if it was canceled."""
         if self._state is _State.DECIDED:
             self._become(_State.STOPPABLE)
@@ -275,7 +275,7 @@ class Running:
                 self._noticed_cpu_s = self.cpu_s  # Time spent on cleanup does not count.
 
     @contextmanager
-    def woken_by_stop(self, wake: Callable[[], None]) -> Iterator[None]:
+    def wake_on_cancel(self, wake: Callable[[], None]) -> Iterator[None]:
         """Mark a blocking wait. On a cancel, another thread calls `wake` repeatedly until the statement notices."""
         with self._lock:
             before, self._wake = self._wake, wake
@@ -294,13 +294,13 @@ class Running:
 
     @contextmanager
     def queued(self, wake: Callable[[], None]) -> Iterator[None]:
-        """Mark a wait for an admission slot, which is canceled as in `woken_by_stop`.
+        """Mark a wait for an admission slot, which is canceled as in `wake_on_cancel`.
 
         The wait does not count as duration, or an overloaded node would log and profile every query as slow.
         """
         before_s, self.is_queued = self._waited_s, True
         try:
-            with self.woken_by_stop(wake):
+            with self.wake_on_cancel(wake):
                 yield
         finally:
             self.is_queued = False
@@ -349,7 +349,7 @@ def check() -> None:
         running.check()
 
 
-def is_asked_to_stop() -> bool:
+def is_cancel_requested() -> bool:
     """Return whether this thread's statement has received a cancel, even if it came too late."""
     running = _current.get()
     return running is not None and running.error is not None
@@ -382,15 +382,15 @@ def renew() -> None:
         running.renew()
 
 
-def go_on() -> None:
+def allow_cancel() -> None:
     """Make this thread's statement cancelable again for a reversible step. Raises QueryCanceledError."""
     running = _current.get()
     if running is not None:
-        running.go_on()
+        running.allow_cancel()
 
 
 @contextmanager
-def undisturbed() -> Iterator[None]:
+def uninterruptible() -> Iterator[None]:
     """Protect this thread's statement from interrupts for the duration of the block."""
     running = _current.get()
     if running is None:
@@ -403,13 +403,13 @@ def undisturbed() -> Iterator[None]:
         running.release(before)
 
 
-def woken_by_stop(wake: Callable[[], None]) -> AbstractContextManager[None]:
+def wake_on_cancel(wake: Callable[[], None]) -> AbstractContextManager[None]:
     """Return a context in which another thread calls `wake` if this thread's statement is canceled.
 
     `wake` may be called several times. Raises QueryCanceledError if the statement was already canceled.
     """
     running = _current.get()
-    return nullcontext() if running is None else running.woken_by_stop(wake)
+    return nullcontext() if running is None else running.wake_on_cancel(wake)
 
 
 def notice() -> QueryCanceledError | None:
@@ -449,9 +449,9 @@ class Watchdog:
     """The watchdog expires objects at their deadlines. Its thread exits shortly after the last deadline."""
 
     def __init__(self) -> None:
-        self.begin_anew()
+        self.reset()
 
-    def begin_anew(self) -> None:
+    def reset(self) -> None:
         """Forget all deadlines and the thread, which does not exist in a forked child."""
         self._due: dict[Expiring, float] = {}
         self._changed = threading.Condition()
@@ -474,8 +474,8 @@ class Watchdog:
             self._due.pop(one, None)
 
     def _run(self) -> None:
-        while (ripe := self._next()) is not None:
-            for one in ripe:
+        while (expired := self._next()) is not None:
+            for one in expired:
                 one.expire()
 
     def _next(self) -> list[Expiring] | None:
@@ -488,11 +488,11 @@ class Watchdog:
                 self._alive = False
                 return None
             now = time.monotonic()
-            ripe = [one for one, at in self._due.items() if at <= now]
-            for one in ripe:
+            expired = [one for one, at in self._due.items() if at <= now]
+            for one in expired:
                 del self._due[one]
-            return ripe
+            return expired
 
 
 watchdog = Watchdog()
-os.register_at_fork(after_in_child=watchdog.begin_anew)
+os.register_at_fork(after_in_child=watchdog.reset)

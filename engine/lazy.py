@@ -72,9 +72,15 @@ def dataclass(
     return make
 
 
-_OF_ALL = ("__init__", "__repr__", "__match_args__", "__dataclass_fields__", "__dataclass_params__")
-_OF_FROZEN = ("__setattr__", "__delattr__", "__getstate__", "__setstate__")
-_OF_THIS_PYTHON = ("__replace__",) if sys.version_info >= (3, 13) else ()
+_COMMON_ATTRIBUTES = (
+    "__init__",
+    "__repr__",
+    "__match_args__",
+    "__dataclass_fields__",
+    "__dataclass_params__",
+)
+_FROZEN_ATTRIBUTES = ("__setattr__", "__delattr__", "__getstate__", "__setstate__")
+_VERSION_ATTRIBUTES = ("__replace__",) if sys.version_info >= (3, 13) else ()
 
 
 class _Blueprint:
@@ -86,8 +92,8 @@ class _Blueprint:
         self._body["__qualname__"] = written.__qualname__
         # Without a docstring, `dataclasses` would inspect the class's signature to generate one.
         self._body["__doc__"] = written.__doc__ or written.__name__
-        fields = tuple(name for name, kind in written.__annotations__.items() if not _is_of_class(kind))
-        self._added = [*_OF_ALL, *_OF_THIS_PYTHON, *(_OF_FROZEN if frozen else ())]
+        fields = tuple(name for name, kind in written.__annotations__.items() if not _is_class_var(kind))
+        self._added = [*_COMMON_ATTRIBUTES, *_VERSION_ATTRIBUTES, *(_FROZEN_ATTRIBUTES if frozen else ())]
         if eq:
             self._added += ["__eq__", "__hash__"] if frozen else ["__eq__"]
         stand_ins = {name: _StandIn(self, name) for name in self._added}
@@ -130,7 +136,7 @@ class _StandIn:
         return real.__get__(instance, owner) if callable(real) else real
 
 
-def _is_of_class(annotation: object) -> bool:
+def _is_class_var(annotation: object) -> bool:
     return str(annotation).removeprefix("typing.").startswith("ClassVar")
 
 

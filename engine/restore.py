@@ -1,7 +1,7 @@
 """`duckraft.restore()` performs point-in-time recovery of a database or cluster into a new directory.
 
 The archive is only read. A distributed transaction is restored in all of its groups or in none. `backup/clusters.py`
-restores the files, and `replication/founding.py` bootstraps a cluster from them.
+restores the files, and `replication/bootstrap.py` bootstraps a cluster from them.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from pathlib import Path
 
 from . import interruption
 from .backup.clusters import ClusterArchive, Restoration
-from .backup.restoring import LATEST, Target, choose, just_before, position_of
-from .backup.standby.making import make_standby
+from .backup.point_in_time import LATEST, Target, choose_base_backup, just_before, position_of
+from .backup.standby.bootstrap import make_standby
 from .errors import DataError
 from .lazy import dataclass
-from .parser.timestamps import moment_us
+from .parser.timestamps import parse_timestamp_us
 from .storage.archive.objects import Objects
 from .storage.archive.timeline import BaseBackup, timelines
 
@@ -85,8 +85,8 @@ def restore(
         found, position = position_of(objects, str(transaction), timeline)
         target = Target(position=position) if before is None else just_before(found, position)
     else:
-        target = LATEST if to is None else Target(moment_us(str(to)))
-        found, _ = choose(objects, target, timeline)
+        target = LATEST if to is None else Target(parse_timestamp_us(str(to)))
+        found, _ = choose_base_backup(objects, target, timeline)
     return ClusterArchive(found, key).restore(Path(path), target, threads=threads, memory_limit=memory_limit)
 
 

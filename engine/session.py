@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from . import forking
 from .access.masking import masked
-from .commands.settings import keep_initial
+from .commands.settings import set_initial
 from .dispatch import pipeline
 from .dispatch.cached_plans import CachedPlans
 from .dispatch.deprecated_lookups import DeprecatedLookups
@@ -31,7 +31,7 @@ from .errors import Error, InterfaceError, Notice, QueryCanceledError, is_bug
 from .executor import last_value, prepared_statements
 from .executor.context import Context
 from .executor.dml import frame_views, temporary
-from .executor.dml.uploaded_rows import handed_in
+from .executor.dml.uploaded_rows import with_uploaded_rows
 from .executor.privileges import permission
 from .executor.queries import fragments, queries
 from .executor.remote.read_consistency import catch_up
@@ -41,7 +41,7 @@ from .gateway.results.result import Result
 from .gateway.services.sessions import Client
 from .interruption import Running
 from .node_requests import Request
-from .parser import nesting
+from .parser import nesting_limits
 from .parser.dialect import Dialect
 from .parser.show import UNRESERVED_LISTS
 from .parser.statement import Statement
@@ -64,7 +64,7 @@ if TYPE_CHECKING:
     from .postgres.dialect.translation import Translation
     from .transactions.transaction import Transaction
 
-_ASKS = re.compile(r"(?i)current_s(?:chemas|etting)")
+_SESSION_FUNCTIONS = re.compile(r"(?i)current_s(?:chemas|etting)")
 """This matches calls whose answer may differ between the session and its DuckDB connections."""
 _NAMES_BY_STRING = re.compile(
     r"(?i)\s*(?:create|drop|alter|insert|update|delete|copy|truncate)\s[a-z\s]{0,40}+'"
@@ -72,7 +72,7 @@ _NAMES_BY_STRING = re.compile(
 )
 """This matches statements that may name a table by a string literal, or by the keyword of a SHOW list."""
 _REMEMBERED_RERUNS = 32
-_ASKS_WITHIN = 20_000
+_SCAN_LIMIT_CHARS = 20_000
 """Text beyond this many characters is assumed to contain only values."""
 
 
@@ -118,7 +118,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         generation = database.gateway.transactions.supervisor.generation
         self.context = Context(database.gateway, lambda: database.plans, pipeline.run, name)
         self.context.client = self.client
-        self.context.as_meant = self._as_meant
+        self.context.translate_nested = self._translate_and_resolve
         self.context.in_duckdb = self._in_duckdb
         self.context.resolved = self._resolved
         self.context.to_bind = self._to_bind
@@ -132,7 +132,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self._reconnection = Reconnection(self.context, self._results, generation)
         self._closed = False
         database.gateway.sessions.join(self)
-        forking.stays_here(self, Session._leave_results)
+        forking.guard_against_fork(self, Session._disable_results)
 
     def execute(
         self,
@@ -146,7 +146,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         """Run exactly one statement. Raises errors.Error.
 
         `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. The statement can read `rows` once, as
-        the table `storage.rows.HANDED_IN`. `arrow` decides from a query's columns whether to return Arrow (see
+        the table `storage.rows.INPUT_ROWS`. `arrow` decides from a query's columns whether to return Arrow (see
         `Result.comes_as_arrow`); for a known single-shard query, only `opening.Always` is honoured. `written` is the
         client's original text if `sql` was derived from it; `sql` is then in DuckDB's dialect, whatever the session's.
         """
@@ -189,7 +189,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             if is_final and final is sql:
                 self.cached_plans.learn(sql, self.statement, epoch, parameters, result)
             if result.tag == "PREPARE":
-                prepared_statements.note_source(self.context, written, epoch.catalog)
+                prepared_statements.record_source(self.context, written, epoch.catalog)
             self._track(result, running, final, parameters, written)
         finally:
             self.context.limits.leave()
@@ -316,7 +316,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def begin_with(self, settings: Mapping[str, str]) -> None:
         """Apply the session's initial settings, which RESET restores. Raises errors.Error."""
         for name, value in settings.items():
-            if not keep_initial(self.context, name, value):
+            if not set_initial(self.context, name, value):
                 self.execute(f"SET {name} = {quote_string(value)}").close()
 
     def _run(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> tuple[str, Result]:
@@ -324,7 +324,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         if self._reconnection.has_lost_temporaries:
             self._reconnection.report_lost_temporaries(sql)
         if self.context.on_commit:
-            on_commit.catch_up(self.context)
+            on_commit.run_pending_actions(self.context)
         if last_value.PLACEHOLDER in sql:
             sql = last_value.with_value(self.context, sql)
         resolved = self.resolution(sql)
@@ -336,7 +336,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             return sql, self._run_resolved(sql, parameters, rows)
         with resolved.positions():
             result = self._run_resolved(resolved.text, parameters, rows)
-        self._resolver.note_prepared(sql)
+        self._resolver.record_prepared(sql)
         return resolved.text, result
 
     def _run_resolved(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
@@ -349,7 +349,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             rows = received
         run = partial(context.run, sql, parameters)
         return invalidation.run_by_policy(
-            context, sql, run if rows is None else partial(handed_in, context, rows, run)
+            context, sql, run if rows is None else partial(with_uploaded_rows, context, rows, run)
         )
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
@@ -362,17 +362,17 @@ class Session(StatementLifecycle, DeprecatedLookups):
         if self.client.node or (
             is_usual
             and _NAMES_BY_STRING.match(sql) is None
-            and (only_names or _ASKS.search(sql, 0, _ASKS_WITHIN) is None)
+            and (only_names or _SESSION_FUNCTIONS.search(sql, 0, _SCAN_LIMIT_CHARS) is None)
         ):
             return None
         self.resume()
-        return self._resolving().resolved(sql, only_names=only_names)
+        return self._get_resolver().resolved(sql, only_names=only_names)
 
-    def _resolving(self) -> Resolver:
+    def _get_resolver(self) -> Resolver:
         if self._resolver is None:
             from .dispatch.name_resolution.resolver import Resolver  # Imported lazily: rarely needed.
 
-            self._resolver = Resolver(self.context, self._before_asking)
+            self._resolver = Resolver(self.context, self._prepare_lookup)
         return self._resolver
 
     def undefined(self, names: Sequence[str]) -> list[str]:
@@ -386,18 +386,18 @@ class Session(StatementLifecycle, DeprecatedLookups):
         if is_off or self.transaction_state == "failed":
             return []
         self.set_aside()
-        temporary.keep_up(self.context)
-        return self._resolving().undefined(names)
+        temporary.refresh_temporaries(self.context)
+        return self._get_resolver().undefined(names)
 
     def borrow(self, name: str, frame: object) -> None:
         """Register a local data frame as a temporary view until `give_back`. Raises errors.Error."""
         self.set_aside()
-        frame_views.borrow(self.context, name, frame)
+        frame_views.register_frame(self.context, name, frame)
 
     def give_back(self, name: str) -> None:
         """Unregister a data frame, after buffering any unread result rows. Raises errors.Error."""
         self.set_aside()
-        frame_views.give_back(self.context, name)
+        frame_views.unregister_frame(self.context, name)
 
     def use(self, path: SearchPath | None) -> None:
         """Set the search path, whether or not its schemas exist. Raises errors.Error."""
@@ -405,7 +405,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             self.set_aside()
             paths.take_path(self.context, path)
 
-    def _before_asking(self) -> None:
+    def _prepare_lookup(self) -> None:
         """Prepare the catalog and the gateway connection for a name lookup."""
         self.catch_up()
         self.set_aside()
@@ -431,7 +431,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def _in_duckdb(self, sql: str) -> str:
         return sql if (translation := self.translation(sql)) is None else translation.text
 
-    def _as_meant(self, sql: str) -> str:
+    def _translate_and_resolve(self, sql: str) -> str:
         """Translate a client's SQL to DuckDB's dialect and resolve its names. Raises errors.Error."""
         return self._resolved(self._in_duckdb(sql))
 
@@ -441,7 +441,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
         """Plan a query without running it. Raises errors.Error."""
         self.catch_up()
-        sql = self._as_meant(sql)
+        sql = self._translate_and_resolve(sql)
         self.set_aside()
         return queries.route_or_plan(self.context, sql, parameters)
 
@@ -453,7 +453,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         from .commands.describe import describe
 
         self.catch_up()
-        nesting.check(sql, partial(duck.parse, self.context.connections.gateway))
+        nesting_limits.check(sql, partial(duck.parse, self.context.connections.gateway))
         permission.check(self.context, Statement(sql))
         key = (sql, tuple(declared), self.context.gateway.catalog.version)
         if self.context.has_own_state or self.context.has_own_macros:
@@ -541,7 +541,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         """Notify the session that its locks are lost, because this node is no longer the primary."""
         from .commands import locks  # Imported lazily: only cluster nodes are deposed.
 
-        locks.lose(self.context)
+        locks.release_after_failover(self.context)
 
     def close(self) -> None:
         """Close the session, canceling any statement that it runs in another thread. This is idempotent."""
@@ -578,10 +578,10 @@ class Session(StatementLifecycle, DeprecatedLookups):
         self.resume()
         self._results.set_aside()
 
-    def _leave_results(self) -> None:
+    def _disable_results(self) -> None:
         """Disable the open results in a forked child, since only the parent can fetch their rows."""
         for result in self._results.all():
-            forking.leave(result)
+            forking.disable_inherited(result)
 
     def __enter__(self) -> Session:
         return self

@@ -42,7 +42,7 @@ def join_canceling(thread: threading.Thread, cancel: Callable[[], None]) -> None
         thread.join(0.05)
 
 
-def meanwhile(work: Callable[[], _T], name: str) -> Callable[[], _T]:
+def run_in_background(work: Callable[[], _T], name: str) -> Callable[[], _T]:
     """Start `work` in a thread, and return a function that waits for its result or raises its exception.
 
     If no thread can be started, `work` itself is returned, and so runs when the result is needed.

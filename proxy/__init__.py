@@ -1,6 +1,6 @@
 """All network code: the wire protocols, traffic between nodes, and the HTTP dashboard.
 
-`serving.py` creates a server (`server.py`), which counts its clients and drains them at shutdown. `connection.py`
+`lifecycle.py` creates a server (`server.py`), which counts its clients and drains them at shutdown. `connection.py`
 represents one client.
 
 One event loop moves bytes, and never calls DuckDB. A worker thread (`workers.py`) handles a client's messages in

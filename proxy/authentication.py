@@ -59,10 +59,10 @@ class Authentication:
     def exchange(self, user: str, *, is_encrypted: bool = False) -> Exchange:
         """Begin a SCRAM exchange for a user. Channel binding is offered only on an encrypted connection."""
         found = self._lookup(user)
-        made_up = self._made_up(user)
+        mock = self._mock_verifier(user)
         return Exchange(
             user,
-            made_up if found is None else found,
+            mock if found is None else found,
             is_known=found is not None,
             certificate_hash=self.certificate_hash if is_encrypted else None,
         )
@@ -70,12 +70,12 @@ class Authentication:
     def check(self, user: str, password: str) -> None:
         """Check a cleartext password. Raises OperationalError."""
         found = self._lookup(user)
-        made_up = self._made_up(user)
-        is_right = (made_up if found is None else found).accepts(password)
+        mock = self._mock_verifier(user)
+        is_right = (mock if found is None else found).accepts(password)
         if found is None or not is_right:
             raise _failed(user)
 
-    def _made_up(self, user: str) -> Verifier:
+    def _mock_verifier(self, user: str) -> Verifier:
         """Return a mock verifier that matches no password, and is always the same for a given name."""
         salt, stored_key, server_key = (
             hmac.digest(self._secret, f"{part} {user}".encode(errors="surrogatepass"), "sha256")
@@ -96,7 +96,7 @@ class Exchange:
         self._certificate_hash = certificate_hash
         self._bound_to = b""
         self._nonce = b""
-        self._said = b""
+        self._auth_message = b""
 
     @property
     def mechanisms(self) -> tuple[str, ...]:
@@ -118,7 +118,7 @@ class Exchange:
         self._bound_to = self._binding(mechanism, found["header"], found["flag"], found["binding"])
         self._nonce = found["nonce"] + b64encode(secrets.token_bytes(_NONCE_BYTES))
         answer = b"r=%b,s=%b,i=%d" % (self._nonce, b64encode(self._verifier.salt), self._verifier.iterations)
-        self._said = found["bare"] + b"," + answer
+        self._auth_message = found["bare"] + b"," + answer
         return answer
 
     def final(self, data: bytes) -> bytes:
@@ -127,7 +127,7 @@ class Exchange:
         Raises OperationalError: 28P01 for a wrong password, 08P01 if the message does not match the first.
         """
         found = _CLIENT_FINAL.fullmatch(data)
-        if found is None or not self._said:
+        if found is None or not self._auth_message:
             raise _violation("malformed SCRAM client-final-message")
         try:
             bound_to = b64decode(found["binding"], validate=True)
@@ -140,12 +140,12 @@ class Exchange:
             raise OperationalError("SCRAM channel binding check failed", sqlstate="28000")
         if not hmac.compare_digest(found["nonce"], self._nonce):
             raise _violation("SCRAM client-final-message belongs to a different exchange")
-        said = self._said + b"," + found["bare"]
-        self._said = b""
-        signature = hmac.digest(self._verifier.stored_key, said, "sha256")
+        auth_message = self._auth_message + b"," + found["bare"]
+        self._auth_message = b""
+        signature = hmac.digest(self._verifier.stored_key, auth_message, "sha256")
         client_key = bytes(one ^ other for one, other in zip(proof, signature, strict=True))
         is_right = hmac.compare_digest(hashlib.sha256(client_key).digest(), self._verifier.stored_key)
-        server_signature = hmac.digest(self._verifier.server_key, said, "sha256")
+        server_signature = hmac.digest(self._verifier.server_key, auth_message, "sha256")
         if not (is_right and self._is_known):
             raise _failed(self._user)
         return b"v=" + b64encode(server_signature)

@@ -6,7 +6,7 @@ messages keep arriving (`direct.py`).
 
 Messages are handled in order, by one thread at a time. Backpressure bounds the memory used for a client that sends too
 fast or reads too slowly. When a client disconnects, its statement is canceled and its session closed. Subclasses
-implement the protocols (`speaking.py`), and `server.py` limits the number of clients.
+implement the protocols (`wire_protocol.py`), and `server.py` limits the number of clients.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from duckraft.engine.tasks import complete
 from .direct import DirectSocket
 from .server import Address, Listening
 from .sockets import await_handshake, encrypted, keep_alive
-from .speaking import Fatal, M, Speaking
+from .wire_protocol import Fatal, M, WireProtocol
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
@@ -34,11 +34,11 @@ if TYPE_CHECKING:
 
     from .server import Server
 
-_LOOK_FOR_LOSS_S = 0.1
+_PAUSE_POLL_S = 0.1
 _LONG_S = 0.5
 """If a worker has not read the socket for this long, the event loop takes the socket back."""
 
-_LAST_WORDS_S = 5.0
+_CLOSE_TIMEOUT_S = 5.0
 """A client has this long to read the error that ends its connection."""
 
 _GATHERED_BYTES = 1 << 16
@@ -51,7 +51,7 @@ class ConnectionLost(Exception):  # noqa: N818  (not an error of ours)
     """The client has disconnected, or must be disconnected."""
 
 
-class Connection(asyncio.Protocol, Speaking[M]):
+class Connection(asyncio.Protocol, WireProtocol[M]):
     """This is the base class of each protocol's connections. `server` creates them, and the event loop calls them.
 
     `has_place` is true while the connection occupies one of the server's connection slots.
@@ -126,15 +126,15 @@ class Connection(asyncio.Protocol, Speaking[M]):
         error = OperationalError("terminating connection due to administrator command", sqlstate="57P01")
         self.server.loop.call_soon_threadsafe(self._end, error)
 
-    def hang_up_if_lost(self) -> None:
+    def terminate_if_revoked(self) -> None:
         """Terminate the connection if its user was dropped or may no longer log in. Runs in the event loop."""
         if self._is_logged_in and self.server.database.gateway.access.is_lost(self.client()):
             self._end(OperationalError(LOST, sqlstate="57P01"))
 
-    def _let_in(self) -> None:
+    def _finish_login(self) -> None:
         self._stop_timer()
         self._is_logged_in = True
-        self.hang_up_if_lost()  # The user may have been dropped during authentication.
+        self.terminate_if_revoked()  # The user may have been dropped during authentication.
 
     def wait_while_paused(self) -> None:
         """Block the worker until RESUME, before a statement that is outside a transaction.
@@ -142,7 +142,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         Raises ConnectionLost, or QueryCanceledError if the statement is canceled.
         """
         self._is_cancelled = False
-        while not self.server.may_run.wait(_LOOK_FOR_LOSS_S):
+        while not self.server.may_run.wait(_PAUSE_POLL_S):
             if self.lost:
                 raise ConnectionLost
             if self._is_cancelled:
@@ -150,7 +150,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
 
     def logged_in(self) -> None:
         """Mark the client as authenticated, which stops the login timeout."""
-        self.server.loop.call_soon_threadsafe(self._let_in)
+        self.server.loop.call_soon_threadsafe(self._finish_login)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send bytes, at the latest with the next `flush`. A worker blocks here if the client reads slowly.
@@ -251,7 +251,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         session = self._session
         return session is not None and session.context.connections.transactions.explicit is not None
 
-    def make_way(self) -> None:
+    def evict(self) -> None:
         """Evict a client that has not logged in, in favor of other clients. Runs in the event loop."""
         if self.is_encrypted:
             self.abort()  # An orderly TLS shutdown needs a response from the client.
@@ -340,7 +340,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
         self.server.left(self)
         self.cancel()
         if starts:
-            self.server.workers.start(self._bury)
+            self.server.workers.start(self._clean_up)
 
     @property
     def is_private(self) -> bool:
@@ -386,7 +386,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             if (
                 not self._was_answered_at_once
             ):  # Otherwise the next message is likely to be for the loop again.
-                self._own()
+                self._lend_socket()
             self._was_answered_at_once = False
             self.server.workers.start(self._work)
         self._pause_or_resume()
@@ -407,7 +407,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def _continue_in_worker(self, rest: Callable[[], None]) -> None:
         self.server.workers.start(partial(self._work, rest))
 
-    def _own(self) -> None:
+    def _lend_socket(self) -> None:
         """Give the socket to the worker that is about to start, if possible. Runs in the event loop."""
         transport = self.transport
         if not self.reads_directly or self.is_encrypted or transport is None or transport.is_closing():
@@ -460,7 +460,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self.flush()
         return data is not None and answer is None
 
-    def _give_back(self) -> bool:
+    def _release_worker(self) -> bool:
         """Release the worker and return the socket to the event loop. Return False if there is more work."""
         with self._changed:
             if self._inbox or self.lost or (self._retiring and not self.is_under_way()):
@@ -499,10 +499,10 @@ class Connection(asyncio.Protocol, Speaking[M]):
             self._give_up()
         except BaseException:
             self._give_up()
-            self._bury()
+            self._clean_up()
             raise
         if self.lost:
-            self._bury()
+            self._clean_up()
 
     def _give_up(self) -> None:
         with self._changed:
@@ -523,7 +523,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             if self._retiring and not self.is_under_way():
                 why = "terminating connection due to shutdown"
                 self._leave(OperationalError(why, sqlstate="57P01", retryable=True))
-            if (not self._is_owned or not self._read_directly()) and self._give_back():
+            if (not self._is_owned or not self._read_directly()) and self._release_worker():
                 return None
         self._resume_reading_later()
         return message
@@ -538,7 +538,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
     def _end(self, error: Error) -> None:
         """Send the final error, and end the connection. Runs in the event loop."""
         self._stop_timer()
-        self._timer = self.server.loop.call_later(_LAST_WORDS_S, self.abort)
+        self._timer = self.server.loop.call_later(_CLOSE_TIMEOUT_S, self.abort)
         if self._working:
             self._inbox.clear()
             self._put([Fatal(error)])
@@ -551,7 +551,7 @@ class Connection(asyncio.Protocol, Speaking[M]):
             pass
         self._close()
 
-    def _bury(self) -> None:
+    def _clean_up(self) -> None:
         """Close the session and other resources of a disconnected client. Runs in a worker."""
         session = self._session
         if self._direct is not None:

@@ -51,7 +51,7 @@ class Control:
                 received_bytes=one.received_bytes,
                 sent_bytes=one.sent_bytes,
             )
-            for one in server.listenings
+            for one in server.listener_states
         ]
 
     def pools(self) -> Sequence[Pool]:

@@ -41,7 +41,7 @@ DATABASES_MAX = 100
 """The number is limited because each open database uses threads and file descriptors."""
 LEAVING_S = 5.0
 """Clients have this long to leave a database. One that has just closed its socket may still be registered."""
-_LOOK_S = 0.01
+_POLL_S = 0.01
 _ASIDE = ".aside"
 """This suffix marks a directory that is being created or deleted. Database directories contain no dot."""
 
@@ -61,7 +61,7 @@ class Databases:
         self._connections = connections
         directory = main.gateway.directory
         self._path = None if directory is None else directory.path / "databases"
-        self._names = {name.lower(): name for name in self._found()}
+        self._names = {name.lower(): name for name in self._scan_directory()}
         """This maps lowercase names to their original spelling. It is replaced, never mutated."""
         self._open: dict[str, Database] = {}
         self._lock = threading.Lock()
@@ -101,7 +101,7 @@ class Databases:
             if template is not None:
                 self._close_template(template, permit)
             if self._path is None:
-                self._open[name.lower()] = self._made(None, name, owner)
+                self._open[name.lower()] = self._create_database(None, name, owner)
             else:
                 self._make_files(self._path, name, owner, template)
             self._names = {**self._names, name.lower(): name}
@@ -124,12 +124,12 @@ class Databases:
             path = None if self._path is None else _directory(self._path, name)
             if path is not None:
                 with _files(f'cannot remove "{path}"'):
-                    shutil.rmtree(_aside(path), ignore_errors=True)
-                    path.rename(_aside(path))
+                    shutil.rmtree(_temporary_path(path), ignore_errors=True)
+                    path.rename(_temporary_path(path))
             self._names = {key: known for key, known in self._names.items() if known != name}
             self._sync()
             if path is not None:
-                shutil.rmtree(_aside(path), ignore_errors=True)
+                shutil.rmtree(_temporary_path(path), ignore_errors=True)
 
     def close(self) -> None:
         """Close all additional databases, once the server has no clients."""
@@ -141,7 +141,7 @@ class Databases:
             except Error as error:
                 log.error("could not close database %s: %s", name, error)
 
-    def _found(self) -> list[str]:
+    def _scan_directory(self) -> list[str]:
         """Return the names of the databases on disk, and delete the temporary directories left by a crash."""
         if self._path is None or not self._path.exists():
             return []
@@ -166,7 +166,7 @@ class Databases:
             self._open[name.lower()] = database
         return self._open[name.lower()]
 
-    def _made(self, path: Path | None, name: str, owner: str) -> Database:
+    def _create_database(self, path: Path | None, name: str, owner: str) -> Database:
         database = self.main.open_beside(name, path)
         try:
             database.gateway.access.change(lambda access: access.with_owner(THE_DATABASE, owner))
@@ -181,14 +181,14 @@ class Databases:
             with _files(f'cannot create "{path}"'):
                 parent.mkdir(0o700, exist_ok=True)
                 sync_directory(parent.parent)
-                shutil.rmtree(_aside(path), ignore_errors=True)
+                shutil.rmtree(_temporary_path(path), ignore_errors=True)
                 if template is not None:
-                    shutil.copytree(_directory(parent, self._known(template)), _aside(path))
-                    sync_tree(_aside(path))
-                self._made(_aside(path), name, owner).close()
-                _aside(path).rename(path)
+                    shutil.copytree(_directory(parent, self._known(template)), _temporary_path(path))
+                    sync_tree(_temporary_path(path))
+                self._create_database(_temporary_path(path), name, owner).close()
+                _temporary_path(path).rename(path)
         except BaseException:
-            shutil.rmtree(_aside(path), ignore_errors=True)
+            shutil.rmtree(_temporary_path(path), ignore_errors=True)
             raise
 
     def _close_template(self, name: str, permit: Permit | None) -> None:
@@ -208,7 +208,7 @@ class Databases:
         served = self._open.get(name.lower())
         if served is None:
             return
-        retry = Retry(LEAVING_S, _LOOK_S)
+        retry = Retry(LEAVING_S, _POLL_S)
         for connection in self._clients(served) if force else ():
             connection.hang_up()
         while count := max(len(self._clients(served)), _sessions_of_clients(served)):
@@ -242,7 +242,7 @@ def _directory(parent: Path, name: str) -> Path:
     return parent / quote(name, safe="").replace(".", "%2E")
 
 
-def _aside(path: Path) -> Path:
+def _temporary_path(path: Path) -> Path:
     return path.with_name(path.name + _ASIDE)
 
 

@@ -18,7 +18,7 @@ _OLDEST_GENERATION = 2
 _MANY_MODULES = 50
 
 
-def keep_little_memory() -> None:
+def limit_malloc_retention() -> None:
     """Limit the free memory that each malloc arena retains to 1 MB. Do nothing without glibc."""
     mallopt = getattr(ctypes.CDLL(None), "mallopt", None)
     if mallopt is not None:
@@ -26,14 +26,14 @@ def keep_little_memory() -> None:
         mallopt(_MMAP_THRESHOLD, _KEPT_BYTES)
 
 
-def give_back_memory() -> None:
+def trim_malloc() -> None:
     """Return the free memory anywhere in the arenas, not only at their ends, to the operating system."""
     trim = getattr(ctypes.CDLL(None), "malloc_trim", None)
     if trim is not None:
         trim(0)
 
 
-def spare_modules() -> None:
+def freeze_modules() -> None:
     """Exclude the objects of modules from garbage collection, including modules that are imported later.
 
     They make up 90% of a node's objects. Traversing them stops all threads for 0.1 s, or 0.5 s on a busy machine. Every
@@ -42,9 +42,9 @@ def spare_modules() -> None:
     """
     spared = 0
 
-    def collected(phase: str, told: dict[str, int]) -> None:
+    def collected(phase: str, info: dict[str, int]) -> None:
         nonlocal spared
-        is_full = phase == "stop" and told["generation"] == _OLDEST_GENERATION
+        is_full = phase == "stop" and info["generation"] == _OLDEST_GENERATION
         if is_full and len(sys.modules) >= spared + _MANY_MODULES:
             spared = len(sys.modules)
             gc.freeze()

@@ -1,7 +1,7 @@
 """This module computes how long a client must wait after failed logins.
 
 An address that fails for one user, or for many, waits longer after each failure, up to a minute. Other addresses are
-not locked out, even for the same user. The recorded failures are bounded in number, and expire. `log_ins.py` supplies
+not locked out, even for the same user. The recorded failures are bounded in number, and expire. `logins.py` supplies
 the clock and decides what counts as a failure.
 """
 

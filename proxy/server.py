@@ -4,7 +4,7 @@ A client beyond the connection limit gets an error, and a client takes no slot u
 new clients, closes idle connections at once, lets running work finish, and cancels what remains after
 `drain_timeout_s`. A second stop request does not wait.
 
-`postgres`, `lines` and `quack` implement the protocols, and `serving.py` handles signals.
+`postgres`, `lines` and `quack` implement the protocols, and `lifecycle.py` handles signals.
 """
 
 from __future__ import annotations
@@ -27,10 +27,10 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.classify import StatementKind
 
 from .address import Address
-from .crowd import Crowd
 from .databases import Databases
 from .limits import Limits
-from .log_ins import LogIns
+from .logins import Logins
+from .pending_connections import PendingConnections
 from .scheduler import Scheduler
 from .workers import Work, Workers
 
@@ -46,9 +46,9 @@ RUN_WHILE_PAUSED = frozenset({StatementKind.ADMIN, StatementKind.SHOW_CATALOG})
 _BACKLOG = 1024
 SWEEP_S = 1.0
 """Each connection's `watch` is called at this interval."""
-SUPERUSER_PLACES = 3
+SUPERUSER_SLOTS = 3
 """This many extra connection slots are reserved for superusers."""
-_STRANGERS = 100
+_MIN_PENDING_LOGINS = 100
 """Pending logins are limited to this number or the connection limit, whichever is greater."""
 
 
@@ -110,11 +110,11 @@ class Server:
         self.limits = limits if limits is not None else Limits()
         self.tls = tls
         self.requires_tls = requires_tls
-        self.log_ins = LogIns(database, certificate_hash)
+        self.log_ins = Logins(database, certificate_hash)
         self.workers = Workers()
-        self._beside = ThreadPoolExecutor(1, "duckraft-stopping")
+        self._executor = ThreadPoolExecutor(1, "duckraft-stopping")
         # Start this thread now, so that the server can stop even if it can no longer create threads.
-        self._beside.submit(int).result()
+        self._executor.submit(int).result()
         self.databases = Databases(database, lambda: self.connections.copy())
         database.gateway.databases = self.databases
         self.loop = asyncio.get_running_loop()
@@ -122,7 +122,7 @@ class Server:
         self.thread = threading.get_ident()
         self.started_at = time.time()
         self.connections: set[Connection[Any]] = set()
-        self._strangers: Crowd[Connection[Any]] = Crowd()
+        self._pending_logins: PendingConnections[Connection[Any]] = PendingConnections()
         """These connections have not logged in yet."""
         self._places = 0
         """This counts the occupied connection slots."""
@@ -130,7 +130,7 @@ class Server:
         """This lock guards the three attributes above."""
         self.shared: dict[str, Any] = {}
         """This holds the state that a protocol's connections share, by protocol name."""
-        self.listenings: list[Listening] = []
+        self.listener_states: list[Listening] = []
         self.may_run = threading.Event()
         """This event is set while statements may run. PAUSE clears it."""
         self.may_run.set()
@@ -175,7 +175,7 @@ class Server:
                 "--postgres 127.0.0.1:5442 --lines 127.0.0.1:5443.",
             ) from None
         self._listeners.append((listener, address.path, kind.is_whole_session))
-        self.listenings.append(listening)
+        self.listener_states.append(listening)
         if not address.path:
             listening.address = Address(address.host, listener.sockets[0].getsockname()[1])
         return listening.address
@@ -216,20 +216,20 @@ class Server:
     def _refusal(self, connection: Connection[Any]) -> Error | None:
         if self._stopping:
             return OperationalError("the server is shutting down", sqlstate="57P03", retryable=True)
-        if not connection.is_heard_first:
+        if not connection.defers_admission:
             refused = self.admit(connection)
             if refused is None:
                 self.connections.add(connection)
             return refused
         with self._lock:
             self.connections.add(connection)
-            self._strangers.join(connection, connection.address)
-            most = max(_STRANGERS, self.limits.connections)
-            first = self._strangers.next_to_go() if len(self._strangers) > most else None
+            self._pending_logins.join(connection, connection.address)
+            most = max(_MIN_PENDING_LOGINS, self.limits.connections)
+            first = self._pending_logins.next_to_evict() if len(self._pending_logins) > most else None
             if first is not None:
-                self._strangers.leave(first)
+                self._pending_logins.leave(first)
         if first is not None:
-            first.make_way()
+            first.evict()
         return None
 
     def admit(self, connection: Connection[Any], *, is_superuser: bool = False) -> Error | None:
@@ -237,25 +237,25 @@ class Server:
 
         Superusers have a few extra slots, so that they can investigate when all others are taken.
         """
-        places = self.limits.connections + is_superuser * SUPERUSER_PLACES
+        places = self.limits.connections + is_superuser * SUPERUSER_SLOTS
         with self._lock:
             # A client that disconnected during login would never release its slot.
             if connection.is_limited and not connection.has_place and not connection.lost:
-                if self._places >= places and not self._free_place():
+                if self._places >= places and not self._free_slot():
                     return self._too_many()
                 self._places += 1
                 connection.has_place = True
-            self._strangers.leave(connection)
+            self._pending_logins.leave(connection)
         return None
 
-    def _free_place(self) -> bool:
+    def _free_slot(self) -> bool:
         """Evict a client that got its slot without a login and has stayed silent. Return whether there was one."""
         longest = time.monotonic() - self.limits.login_timeout_s
         for one in list(self.connections):
             if one.has_place and not one.is_heard and one.last_used_at < longest:
                 one.has_place = False
                 self._places -= 1
-                self.loop.call_soon_threadsafe(one.make_way)
+                self.loop.call_soon_threadsafe(one.evict)
                 return True
         return False
 
@@ -272,7 +272,7 @@ class Server:
 
         def look() -> None:
             for connection in list(self.connections):
-                connection.hang_up_if_lost()
+                connection.terminate_if_revoked()
 
         with suppress(RuntimeError):  # The loop has ended, and all connections with it.
             self.loop.call_soon_threadsafe(look)
@@ -281,7 +281,7 @@ class Server:
         """Unregister a closed connection, and release its slot."""
         with self._lock:
             self.connections.discard(connection)
-            self._strangers.leave(connection)
+            self._pending_logins.leave(connection)
             self._places -= connection.has_place
             connection.has_place = False
         if not self.connections:
@@ -322,7 +322,7 @@ class Server:
 
     async def beside(self, work: Work) -> None:
         """Run blocking startup or shutdown work on the reserved thread."""
-        await self.loop.run_in_executor(self._beside, work)
+        await self.loop.run_in_executor(self._executor, work)
 
     def hurry(self) -> None:
         """Cancel all running statements and close all connections. Clients that do not read lose their replies."""

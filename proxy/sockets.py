@@ -30,7 +30,7 @@ def await_handshake(transport: asyncio.Transport | None) -> None:
         transport.pause_reading()
 
 
-class _Early(asyncio.Protocol):
+class _EarlyDataBuffer(asyncio.Protocol):
     """This protocol buffers data that arrives after the TLS handshake, before the handshake's caller resumes."""
 
     def __init__(self) -> None:
@@ -61,7 +61,7 @@ async def encrypted(
     On failure, `transport` is closed without notifying `protocol`. On success, `protocol` receives data once the caller
     has resumed. `begun` has handshake bytes that were already read, after which the transport must have been paused.
     """
-    loop, early, found = asyncio.get_running_loop(), _Early(), None
+    loop, early, found = asyncio.get_running_loop(), _EarlyDataBuffer(), None
     with suppress(OSError, TimeoutError):
         handshake = asyncio.ensure_future(
             loop.start_tls(

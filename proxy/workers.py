@@ -21,8 +21,8 @@ from duckraft.engine.threads import start_thread
 
 Work = Callable[[], None]
 
-CROWD, CROWD_SWITCH_S = 32, 0.01
-"""While more than `CROWD` workers are busy, Python's switch interval is raised to `CROWD_SWITCH_S`.
+BUSY_THRESHOLD, BUSY_SWITCH_INTERVAL_S = 32, 0.01
+"""While more than `BUSY_THRESHOLD` workers are busy, Python's switch interval is raised to `BUSY_SWITCH_INTERVAL_S`.
 
 Each thread that waits for the GIL wakes once per interval. At a node's 0.5 ms, 200 such threads keep the GIL's holder
 off the CPU for seconds.
@@ -42,7 +42,7 @@ class Workers:
         self._closed = False
         self._lock = threading.Lock()
         self._threads: set[threading.Thread] = set()
-        self._owed: deque[Work] = deque()
+        self._backlog: deque[Work] = deque()
         """This work is queued because no thread could be started for it."""
         self._usual_switch_s: float | None = None
         """This switch interval is restored when fewer workers are busy again."""
@@ -65,10 +65,10 @@ class Workers:
             self._adapt_switch_interval()
 
     def _adapt_switch_interval(self) -> None:
-        is_crowded = len(self._threads) - self._idle > CROWD and not self._closed
+        is_crowded = len(self._threads) - self._idle > BUSY_THRESHOLD and not self._closed
         if is_crowded and self._usual_switch_s is None:
             self._usual_switch_s = sys.getswitchinterval()
-            sys.setswitchinterval(CROWD_SWITCH_S)
+            sys.setswitchinterval(BUSY_SWITCH_INTERVAL_S)
         elif not is_crowded and self._usual_switch_s is not None:
             sys.setswitchinterval(self._usual_switch_s)
             self._usual_switch_s = None
@@ -76,8 +76,8 @@ class Workers:
     def try_again(self) -> None:
         """Retry starting threads for the queued work."""
         with self._lock:
-            for _ in range(len(self._owed)):
-                self._begin(self._owed.popleft())
+            for _ in range(len(self._backlog)):
+                self._begin(self._backlog.popleft())
 
     def _begin(self, work: Work) -> None:
         """Dispatch work to a thread. The caller holds the lock, so that `close` sees every started thread."""
@@ -90,7 +90,7 @@ class Workers:
         except OperationalError:
             if not self._threads:
                 raise
-            self._owed.append(work)
+            self._backlog.append(work)
 
     def close(self) -> None:
         """Let the threads end when they have done what they are doing, and wait for them."""
@@ -110,7 +110,7 @@ class Workers:
                 try:
                     work()
                 except Exception:
-                    threading.excepthook(_told())
+                    threading.excepthook(_excepthook_args())
                 work = self._next()
         finally:
             with self._lock:
@@ -119,8 +119,8 @@ class Workers:
     def _next(self) -> Work | None:
         """Wait for more work; None if this thread is to end."""
         with self._lock:
-            if self._owed:
-                return self._owed.popleft()
+            if self._backlog:
+                return self._backlog.popleft()
             if self._closed:
                 return None
             self._idle += 1
@@ -139,5 +139,5 @@ def _do_nothing() -> None:
     pass
 
 
-def _told() -> threading.ExceptHookArgs:
+def _excepthook_args() -> threading.ExceptHookArgs:
     return threading.ExceptHookArgs((*sys.exc_info(), threading.current_thread()))

@@ -7,7 +7,7 @@ import os
 import sys
 from contextlib import suppress
 
-from .running import no_garbage_collection
+from .runtime import no_garbage_collection
 
 
 def main() -> None:
@@ -28,7 +28,7 @@ def main() -> None:
     try:
         cli.main()
     except SystemExit as end:
-        if not set(sys.argv[1:2]) & set(cli.OTHERS):
+        if not set(sys.argv[1:2]) & set(cli.SUBCOMMANDS):
             code = end.code
         raise
 

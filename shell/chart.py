@@ -1,7 +1,7 @@
 """This module draws a result as a text chart: bars for categories, and lines for numbers or times.
 
 The numeric columns are plotted against the first column. Missing and non-finite values are left out, and control
-characters in values never reach the terminal. `commands/plotting.py` supplies the rows, and `output.py` the size.
+characters in values never reach the terminal. `commands/plot.py` supplies the rows, and `output.py` the size.
 """
 
 from __future__ import annotations
@@ -104,7 +104,7 @@ def _bars(chart: Chart, columns: int, lines: int, colour: bool) -> str:
     numbers = [value for values in chart.series.values() for value in values if value is not None]
     low, high = min(0.0, *numbers, 0.0), max(0.0, *numbers, 0.0)
     texts = {
-        name: ["-" if value is None else _figure(value) for value in values[:shown]]
+        name: ["-" if value is None else _format_number(value) for value in values[:shown]]
         for name, values in chart.series.items()
     }
     value_width = max(len(text) for values in texts.values() for text in values)
@@ -144,7 +144,7 @@ def _bar(value: float | None, low: float, high: float, width: int) -> str:
     return (" " * zero + bar)[:width].ljust(width)
 
 
-def _figure(value: float) -> str:
+def _format_number(value: float) -> str:
     if value == int(value) and abs(value) < 1e15:
         return f"{int(value):,}"
     return f"{value:,.2f}" if 0.1 <= abs(value) < 1e9 else f"{value:.3g}"
@@ -175,7 +175,7 @@ def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: in
             plotext.plot(across, up, marker="braille", color=_COLOURS[number % len(_COLOURS)])
     first = next(place for place in chart.places if place is not None)
     if isinstance(first, date):
-        marks = _marks(
+        marks = _ticks(
             [point for point in points if point is not None], max(columns // _TICKS_APART_CHARS, 2)
         )
         plotext.xticks(marks, _times(marks))
@@ -184,7 +184,7 @@ def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: in
     return "\n".join([*legend, drawn.rstrip("\n"), ""])
 
 
-def _marks(points: Sequence[float], count: int) -> list[float]:
+def _ticks(points: Sequence[float], count: int) -> list[float]:
     low, high = min(points), max(points)
     if low == high:
         return [low]

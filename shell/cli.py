@@ -20,9 +20,9 @@ from duckraft.engine.version import __version__
 from . import exit_codes
 from .formats import ALIASES, BINARY_FORMATS, FORMATS
 from .formats.theme import THEMES
+from .location import parse_location
 from .messages import choose_colour, describe
-from .place import place_of
-from .running import no_garbage_collection, orderly_termination
+from .runtime import no_garbage_collection, orderly_termination
 from .settings import Settings
 
 if TYPE_CHECKING:
@@ -161,7 +161,7 @@ def shell_command(
     Rows go to standard output, everything else to standard error.
     Exit codes: 0 success, 1 usage or file error, 2 database unavailable, 3 SQL error, 4 timeout, 130 interrupted.
     """
-    if path in OTHERS:
+    if path in SUBCOMMANDS:
         raise click.UsageError(
             f"'{path}' must come first: duckraft {path} [OPTIONS]. To open a directory of that name, use "
             f"./{path}."
@@ -195,8 +195,8 @@ def shell_command(
     if single_transaction and not steps and sys.stdin.isatty():
         raise click.UsageError("--single-transaction requires a script: -c, -f or standard input.")
     choose_colour(color)
-    place = None if path is None else place_of(path)
-    return _end_quietly_without_reader(
+    place = None if path is None else parse_location(path)
+    return _handle_broken_pipe(
         lambda: run_program(place, shards, steps, settings, output, single_transaction)
     )
 
@@ -239,10 +239,10 @@ def tour_command(shards: int, path: Path | None, chapters: tuple[int, ...], paus
     """Run a guided tour with three nodes and the 336,776 flights that left New York in 2013."""
     from .tour.run import run_tour
 
-    return _end_quietly_without_reader(lambda: run_tour(shards, path, pause, chapters))
+    return _handle_broken_pipe(lambda: run_tour(shards, path, pause, chapters))
 
 
-OTHERS = ("tour", "serve", "start", "cluster", "restore", "completion")
+SUBCOMMANDS = ("tour", "serve", "start", "cluster", "restore", "completion")
 """These first arguments select a subcommand instead of the shell."""
 
 
@@ -288,7 +288,9 @@ class _Duckraft(click.Group):
 def whole_command() -> click.Group:
     """Return the whole command tree, which shell completion and the manual page need."""
     options = [one for one in shell_command.params if isinstance(one, click.Option)]
-    return _Duckraft("duckraft", commands={name: command_for(name) for name in OTHERS}, params=list(options))
+    return _Duckraft(
+        "duckraft", commands={name: command_for(name) for name in SUBCOMMANDS}, params=list(options)
+    )
 
 
 def run(arguments: Sequence[str]) -> int:
@@ -324,7 +326,7 @@ def _configured(arguments: Sequence[str]) -> dict[str, Any] | None:
     return read_options(shell_command.params)
 
 
-def _end_quietly_without_reader(work: Callable[[], int]) -> int:
+def _handle_broken_pipe(work: Callable[[], int]) -> int:
     """Return the exit code of `work`, or the SIGPIPE exit code if the reader of standard output goes away."""
     try:
         return work()

@@ -1,6 +1,6 @@
 """This module defines the program's exit codes, on which scripts rely."""
 
-FINE = 0
+SUCCESS = 0
 USAGE = 1
 """An option is invalid, a file cannot be read or written, or a shell command was misused."""
 NO_DATABASE = 2

@@ -20,12 +20,12 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.types import Column, Row
 
-from . import exit_codes, reconnecting
+from . import exit_codes, reconnection
 from .exceptions import CommandError, Quit, StopScript
 from .messages import describe_os_error
 from .output import Output
-from .reconnecting import Belongings
-from .running import run_cancellable
+from .reconnection import SessionObjects
+from .runtime import run_cancellable
 from .script import CommandLine, Item, Statement, parse
 from .settings import Settings
 from .source import Source
@@ -75,12 +75,12 @@ class Interpreter:
         self.session = self._new_session()
         self.output = output
         self.place = place
-        self.exit_code = exit_codes.FINE
+        self.exit_code = exit_codes.SUCCESS
         self.changes = 0
         self.last_error: Failure | None = None
         self.source = Source()
         self.next_input = ""
-        self._belongings = Belongings()
+        self._session_objects = SessionObjects()
         self._last: Statement | None = None
         self._sent: tuple[Statement, Expanded] | None = None
         """This is the source statement that is running or ran last, with its expansion."""
@@ -124,7 +124,7 @@ class Interpreter:
             raise
         self.session.close()
         self.session, self.place = session, place
-        self._belongings = Belongings()
+        self._session_objects = SessionObjects()
         self.changes += 1
         if database is not previous:
             previous.close()
@@ -154,7 +154,7 @@ class Interpreter:
 
     def run_file(self, path: Path) -> None:
         """Run a script. Raises StopScript, Quit, and CommandError if it cannot be read."""
-        from duckraft.engine.storage.text_files.small import read_script
+        from duckraft.engine.storage.text_files.small_files import read_script
 
         if self._nesting >= MAX_NESTING:
             raise CommandError(f"{path}: scripts are nested more than {MAX_NESTING} levels deep")
@@ -168,7 +168,7 @@ class Interpreter:
         finally:
             self._nesting -= 1
 
-    def statement_before(self) -> str:
+    def take_query_buffer(self) -> str:
         r"""Return the query buffer for a command such as `\g`: the unfinished statement, or else the last one.
 
         The statement then counts as sent. Raises CommandError if there is none.
@@ -198,7 +198,7 @@ class Interpreter:
             else:
                 self._run_command(item)
         except Error as error:
-            self._tell(error, place)
+            self._report_error(error, place)
             self._failed(self._exit_code_of(error))
         except BrokenPipeError:
             raise
@@ -208,7 +208,7 @@ class Interpreter:
         except (Quit, StopScript):
             raise
         except Exception as error:
-            self._tell(as_error(error), place)
+            self._report_error(as_error(error), place)
             self._failed(exit_codes.SQL_ERROR)
 
     def _run_statements(self, statement: Statement) -> None:
@@ -238,7 +238,7 @@ class Interpreter:
         if not self.source.skips:
             self._echo(self._echoed(line.text))
         run_command(self, line.text)
-        self.tell_notices()
+        self.print_notices()
 
     def _expanded(self, statement: Statement) -> Expanded:
         """Expand a statement's variables, and record it as the statement that later errors refer to."""
@@ -246,7 +246,7 @@ class Interpreter:
         self._last, self._sent = statement, (statement, expanded)
         return expanded
 
-    def _tell(self, error: Error, place: str) -> None:
+    def _report_error(self, error: Error, place: str) -> None:
         """Print an error with its source location. `place` is the location of the whole statement or command."""
         text = ""
         if self._sent is not None:
@@ -256,10 +256,10 @@ class Interpreter:
             if error.sqlstate == SYNTAX_ERROR and expanded.missing and error.hint is None:
                 error.hint = f"These variables are not set: {', '.join(expanded.missing)}."
         self.last_error = Failure(error, text, place)
-        self._remember(error)
+        self._set_status_variables(error)
         self.output.error(error, text, place)
 
-    def _remember(self, error: Error | None) -> None:
+    def _set_status_variables(self, error: Error | None) -> None:
         """Store a statement's outcome in script variables such as ERROR and SQLSTATE."""
         variables = self.settings.variables
         variables["ERROR"] = "false" if error is None else "true"
@@ -274,7 +274,7 @@ class Interpreter:
             return exit_codes.TIMEOUT
         return exit_codes.SQL_ERROR
 
-    def tell_notices(self) -> None:
+    def print_notices(self) -> None:
         """Print the session's pending notices."""
         for notice in self.session.take_notices():
             self.output.warn(notice)
@@ -295,8 +295,8 @@ class Interpreter:
             with closing(self.session.execute(sql)) as result:
                 found.append((result.columns, result.fetchmany(rows_max) if result.columns else []))
 
-        self._run_in_view(work)
-        self._remember(None)
+        self._run_with_progress(work)
+        self._set_status_variables(None)
         return found[0]
 
     def renew_connection(self) -> bool:
@@ -308,7 +308,7 @@ class Interpreter:
             return False
         was_in_transaction = self.session.in_transaction
         self.output.notice("The connection was lost.")
-        self._connect_again(reconnecting.PATIENCE_S)
+        self._reconnect(reconnection.RECONNECT_TIMEOUT_S)
         return was_in_transaction
 
     def _is_cut_off(self, error: Error) -> bool:
@@ -320,20 +320,20 @@ class Interpreter:
             return False
         if self.output.interactive and error.sqlstate != "08001":
             try:
-                self._connect_again(reconnecting.PATIENCE_S)
+                self._reconnect(reconnection.RECONNECT_TIMEOUT_S)
             except Error as error:
                 self.output.notice(f"{error.message}. The shell will try to reconnect at the next statement.")
         return self.session.closed
 
-    def _connect_again(self, patience_s: float = 0.0) -> None:
+    def _reconnect(self, patience_s: float = 0.0) -> None:
         """Open a new session, and report the state that was lost with the old one. Raises Error."""
         lost = self.session
-        self.session = reconnecting.open_again(self._new_session, patience_s, self.output.notice)
-        told = f"Reconnected. {self._belongings.lose(lost.transaction_state)}"
-        self.output.notice(told.rstrip())
+        self.session = reconnection.reconnect(self._new_session, patience_s, self.output.notice)
+        message = f"Reconnected. {self._session_objects.lose(lost.transaction_state)}"
+        self.output.notice(message.rstrip())
 
     def _failed(self, exit_code: int) -> None:
-        if self.exit_code == exit_codes.FINE:
+        if self.exit_code == exit_codes.SUCCESS:
             self.exit_code = exit_code
         if self.settings.stop_on_error:
             raise StopScript
@@ -350,16 +350,16 @@ class Interpreter:
             # Echo here, so that a user who sees the statement can already interrupt it.
             self._echo(echo)
             self._execute_and_print(sql)
-            self.tell_notices()
-            self._remember(None)
+            self.print_notices()
+            self._set_status_variables(None)
 
         try:
-            self._run_in_view(work)
+            self._run_with_progress(work)
         finally:
             if self.settings.timing:
                 self.output.notice(f"Time: {(time.perf_counter() - start) * 1000:,.3f} ms")
 
-    def _run_in_view(self, work: Callable[[], None]) -> None:
+    def _run_with_progress(self, work: Callable[[], None]) -> None:
         """Call `work`, which runs a statement, and show its progress if it takes long."""
         if not self.output.shows_progress or self.session.closed:
             run_cancellable(work, self._cancel)
@@ -373,9 +373,9 @@ class Interpreter:
             run_cancellable(work, self._cancel, view.tick)
             has_succeeded = True
         finally:
-            told = view.end(has_succeeded=has_succeeded)
-            if told:
-                self.output.notice(told)
+            message = view.end(has_succeeded=has_succeeded)
+            if message:
+                self.output.notice(message)
 
     def _echo(self, text: str) -> None:
         if text:
@@ -383,22 +383,22 @@ class Interpreter:
 
     def _execute_and_print(self, sql: str) -> None:
         if self.session.closed:
-            self._connect_again()
+            self._reconnect()
         result = self.session.execute(sql, arrow=self.output.wants_arrow())
         try:
             if result.plan is not None and self.output.plan(result.plan):
                 pass
             elif result.columns:
-                self.output.result(result, self._go_on)
+                self.output.result(result, self._check_cancelled)
             else:
                 self.changes += 1
-                self._belongings.note(sql)
+                self._session_objects.note(sql)
                 if result.tag and not self.settings.quiet:
                     self.output.notice(result.tag)
         finally:
             result.close()
 
-    def _go_on(self) -> None:
+    def _check_cancelled(self) -> None:
         """Raise QueryCanceledError if the running statement has been canceled."""
         if self._cancelled.is_set():
             raise QueryCanceledError("the statement was canceled")

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 
 AFTER_S = 0.5
 _EVERY_S = 0.2
-_PATIENCE_S = 1.0
+_FINAL_POLL_TIMEOUT_S = 1.0
 """A finished statement waits at most this long for its final statistics."""
 _LINES_AROUND = 3
 _ECHO_COLUMNS = 3
@@ -71,7 +71,7 @@ class LiveView:
     def __init__(
         self, session: Session | RemoteSession, open_session: Callable[[], Session | RemoteSession]
     ) -> None:
-        self._question = _question(session)
+        self._question = _progress_query(session)
         self._open_session = open_session
         self._begun_at = time.monotonic()
         self._steps: list[Step] = []
@@ -80,13 +80,13 @@ class LiveView:
         self._is_hidden = False
         self._over = threading.Event()
         self._thread: threading.Thread | None = None
-        self._asking: Session | RemoteSession | None = None
+        self._polling_session: Session | RemoteSession | None = None
 
     def tick(self) -> None:
         """Show the view once the delay has passed, unless it was hidden. The waiting thread calls this repeatedly."""
         if self._thread is None and not self._is_hidden and time.monotonic() - self._begun_at >= AFTER_S:
             try:
-                self._thread = start_thread(self._ask_on, name="duckraft-live-view", daemon=True)
+                self._thread = start_thread(self._poll, name="duckraft-live-view", daemon=True)
             except Error:  # The statement goes on without a view.
                 self._is_hidden = True
                 return
@@ -109,10 +109,10 @@ class LiveView:
         if self._thread is None:
             return ""
         spent_s = time.monotonic() - self._begun_at
-        self._thread.join(_PATIENCE_S if has_succeeded else 0)
-        if self._thread.is_alive() and self._asking is not None:
-            self._asking.cancel()
-            self._thread.join(_PATIENCE_S)
+        self._thread.join(_FINAL_POLL_TIMEOUT_S if has_succeeded else 0)
+        if self._thread.is_alive() and self._polling_session is not None:
+            self._polling_session.cancel()
+            self._thread.join(_FINAL_POLL_TIMEOUT_S)
         return summary(self._steps, spent_s) if has_succeeded else ""
 
     def _show(self) -> None:
@@ -137,11 +137,11 @@ class LiveView:
         bars = bars_of(self._steps, max(lines - _LINES_AROUND, 1))
         return draw(bars, time.monotonic() - self._begun_at, columns)
 
-    def _ask_on(self) -> None:
+    def _poll(self) -> None:
         """Poll the progress until the statement ends, and then once more."""
         # A user without the privilege to query progress sees only the elapsed time.
         with suppress(Error), self._open_session() as session:
-            self._asking = session
+            self._polling_session = session
             while True:
                 is_last = self._over.is_set()
                 result = session.execute(self._question)
@@ -151,7 +151,7 @@ class LiveView:
                 self._over.wait(_EVERY_S)
 
 
-def _question(session: Session | RemoteSession) -> str:
+def _progress_query(session: Session | RemoteSession) -> str:
     from duckraft.engine.session import Session
 
     if isinstance(session, Session):
@@ -214,10 +214,10 @@ def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
             total=None if bar.done is None else 1.0, completed=bar.done or 0, pulse=bar.done is None
         )
         percent = "" if bar.done is None else f"{bar.done:.0%}"
-        figures = ["" if bar.rows is None else _count(bar.rows, "row")]
+        amounts = ["" if bar.rows is None else _count(bar.rows, "row")]
         if not is_narrow:
-            figures.append("" if bar.bytes is None else size(bar.bytes))
-        table.add_row(Text(show_controls(bar.name)), drawn, percent, *figures)
+            amounts.append("" if bar.bytes is None else size(bar.bytes))
+        table.add_row(Text(show_controls(bar.name)), drawn, percent, *amounts)
     return Group(Text(f"{elapsed_s:.1f} s, Ctrl-C cancels", style="dim", no_wrap=True), table)
 
 
@@ -227,14 +227,14 @@ def summary(steps: Sequence[Step], spent_s: float) -> str:
     nodes = len({step.node for step in steps})
     where = _count(shards, "shard") + (f" on {nodes} nodes" if nodes > 1 else "")
     rows, size_bytes = _sum([step.rows for step in steps]), _sum([step.bytes for step in steps])
-    told = f"{spent_s:.1f} s"
+    elapsed = f"{spent_s:.1f} s"
     if not shards:
         return ""
     if rows is None:
-        return f"{told} on {where}"
+        return f"{elapsed} on {where}"
     if any(step.part == "change" for step in steps):
-        return f"{told}: {_count(rows, 'row')} written to {where}"
-    return f"{told}: {where} sent {_count(rows, 'row')}" + (f", {size(size_bytes)}" if size_bytes else "")
+        return f"{elapsed}: {_count(rows, 'row')} written to {where}"
+    return f"{elapsed}: {where} sent {_count(rows, 'row')}" + (f", {size(size_bytes)}" if size_bytes else "")
 
 
 def _sum(numbers: Sequence[int | None]) -> int | None:

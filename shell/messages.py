@@ -11,7 +11,7 @@ from duckraft.engine.lazy import regex
 
 from .formats.theme import THEMES, Theme
 
-_WHAT_IT_IS = regex(r"ERROR|^(?:NOTICE|WARNING)|(?<=: )[0-9A-Z]{5}(?=: )")
+_SEVERITY = regex(r"ERROR|^(?:NOTICE|WARNING)|(?<=: )[0-9A-Z]{5}(?=: )")
 
 _PARTS_OF_LINES = regex(r"(?:[^\r\n\t]|\r(?!\n))+")
 
@@ -27,18 +27,18 @@ def describe(error: Error, statement: str = "", place: str = "") -> str:
     lines = [f"{place or 'ERROR'}{': ' if place else ' '}{error.sqlstate}: {error.message}"]
     if error.position is not None and "\nLINE " not in error.message:
         lines += _pointer(statement, error.position)
-    return visible("\n".join([*lines, *_more(error)]))
+    return visible("\n".join([*lines, *_detail_and_hint(error)]))
 
 
 def describe_notice(notice: Notice) -> str:
     """Format `notice` in a few lines, without color."""
-    return visible("\n".join([f"{notice.severity}: {notice.message}", *_more(notice)]))
+    return visible("\n".join([f"{notice.severity}: {notice.message}", *_detail_and_hint(notice)]))
 
 
-def _more(told: Error | Notice) -> list[str]:
+def _detail_and_hint(report: Error | Notice) -> list[str]:
     """Return the DETAIL and HINT lines."""
-    detail = [f"DETAIL: {told.detail}"] if told.detail else []
-    return [*detail, f"HINT: {told.hint}"] if told.hint else detail
+    detail = [f"DETAIL: {report.detail}"] if report.detail else []
+    return [*detail, f"HINT: {report.hint}"] if report.hint else detail
 
 
 def visible(text: str) -> str:
@@ -103,7 +103,7 @@ def coloured(text: str, stream: TextIO, theme: Theme = THEMES["light"]) -> str:
     """Highlight a message's severity, or the SQLSTATE after a location, if `stream` wants color."""
     if not wants_colour(stream):
         return text
-    return _WHAT_IT_IS.sub(lambda found: theme.paint(theme.error, found[0]), text, count=1)
+    return _SEVERITY.sub(lambda found: theme.paint(theme.error, found[0]), text, count=1)
 
 
 def print_table(rows: Iterable[tuple[str, ...]]) -> None:

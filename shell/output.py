@@ -19,7 +19,7 @@ from duckraft.engine.errors import Error, Notice, ProgrammingError
 from .destination import STANDARD_OUTPUT, Destination
 from .formats import BINARY_FORMATS, BY_SUFFIX, FORMATS, Screen, Style, table_name
 from .formats.batch import Batch
-from .formats.reading import batches, wants_arrow
+from .formats.batch_reader import batches, wants_arrow
 from .formats.theme import MONO, THEMES, Theme
 from .messages import coloured, describe, describe_notice, visible, wants_colour
 from .settings import Settings
@@ -35,14 +35,14 @@ class Output:
     def __init__(self, settings: Settings, interactive: bool = False) -> None:
         self.settings = settings
         self.interactive = interactive
-        self._kept: Destination | None = None
+        self._redirection: Destination | None = None
         self._next: Destination | None = None
         self.before_text: Callable[[], None] = _nothing
         """This callback runs before anything is written to the terminal."""
 
     @property
     def _destination(self) -> Destination | None:
-        return self._next or self._kept
+        return self._next or self._redirection
 
     @property
     def rows_stream(self) -> TextIO:
@@ -54,7 +54,7 @@ class Output:
         """Send all rows to the `Destination` for `target`, or to standard output if None. Raises OSError."""
         self.close()
         if target is not None:
-            self._kept = Destination(target)
+            self._redirection = Destination(target)
 
     def redirect_next(self, target: str) -> None:
         """Send only the next result to the `Destination` for `target`. Raises OSError."""
@@ -64,12 +64,12 @@ class Output:
     @contextmanager
     def as_one_result(self) -> Iterator[None]:
         """Treat all output of the block as one result for `redirect_next`. Raises OSError."""
-        kept, following, self._next = self._kept, self._next, None
-        self._kept = following or kept
+        kept, following, self._next = self._redirection, self._next, None
+        self._redirection = following or kept
         try:
             yield
         finally:
-            self._kept = kept
+            self._redirection = kept
             if following is not None:
                 following.close()
 
@@ -82,7 +82,7 @@ class Output:
     def close(self) -> None:
         """Close all redirections. Raises OSError if the last rows cannot be written."""
         self.end_next()
-        destination, self._kept = self._kept, None
+        destination, self._redirection = self._redirection, None
         if destination is not None:
             destination.close()
 
@@ -92,24 +92,24 @@ class Output:
         expects_many = self._destination is not None or _is_file(sys.stdout)
         return wants_arrow(expects_many, text_format is not None and text_format.takes_json)
 
-    def result(self, result: Result, go_on: Callable[[], None]) -> None:
-        """Print the rows of a result. `go_on` is called before each batch, and raises to cancel."""
+    def result(self, result: Result, check_cancelled: Callable[[], None]) -> None:
+        """Print the rows of a result. `check_cancelled` is called before each batch, and raises to cancel."""
         try:
             if self._format_name in BINARY_FORMATS:
-                self._write_file(self._format_name, result, go_on)
+                self._write_file(self._format_name, result, check_cancelled)
             else:
-                self._print(result, go_on)
+                self._print(result, check_cancelled)
         finally:
             self.end_next()
 
-    def _print(self, result: Result, go_on: Callable[[], None]) -> None:
+    def _print(self, result: Result, check_cancelled: Callable[[], None]) -> None:
         settings, form = self.settings, FORMATS[self._format_name]
         count = 0
 
         def counted() -> Iterator[Batch]:
             nonlocal count
             for batch in batches(result, form.takes_json):
-                go_on()
+                check_cancelled()
                 count += len(batch)
                 yield batch
 
@@ -137,7 +137,7 @@ class Output:
         if is_whole and self.interactive and form.counts_rows and not settings.quiet:
             self.notice(f"({count:,} {'row' if count == 1 else 'rows'})")
 
-    def _write_file(self, form: str, result: Result, go_on: Callable[[], None]) -> None:
+    def _write_file(self, form: str, result: Result, check_cancelled: Callable[[], None]) -> None:
         destination = self._destination
         if destination is None and sys.stdout.isatty():
             raise ProgrammingError(
@@ -154,7 +154,7 @@ class Output:
 
         def wanted() -> Iterator[Any]:
             for batch in result.batches():
-                go_on()
+                check_cancelled()
                 yield batch
 
         self.rows_stream.flush()
@@ -253,28 +253,28 @@ class Output:
 
     def notice(self, text: str) -> None:
         """Print an informational message to standard error."""
-        self._say(visible(text))
+        self._print_to_stderr(visible(text))
 
-    def _say(self, text: str) -> None:
+    def _print_to_stderr(self, text: str) -> None:
         self.before_text()
         sys.stderr.write(text + "\n")
         sys.stderr.flush()
 
     def error(self, error: Error, statement: str = "", place: str = "") -> None:
         """Print an error about `statement`."""
-        self._tell(describe(error, statement, place))
+        self._print_diagnostic(describe(error, statement, place))
 
     def warn(self, notice: Notice) -> None:
         """Print a notice or warning from the database."""
-        self._tell(describe_notice(notice))
+        self._print_diagnostic(describe_notice(notice))
 
     def problem(self, message: str, place: str = "") -> None:
         """Print an error from outside the database, such as a file or command error."""
         message = visible(message)
-        self._tell(f"{place}: ERROR: {message}" if place else f"ERROR: {message}")
+        self._print_diagnostic(f"{place}: ERROR: {message}" if place else f"ERROR: {message}")
 
-    def _tell(self, error_text: str) -> None:
-        self._say(coloured(error_text, sys.stderr, THEMES[self.settings.theme]))
+    def _print_diagnostic(self, error_text: str) -> None:
+        self._print_to_stderr(coloured(error_text, sys.stderr, THEMES[self.settings.theme]))
 
 
 def _nothing() -> None:

@@ -10,12 +10,12 @@ from pathlib import Path
 from duckraft.engine.errors import Error
 
 from . import exit_codes
+from .connector import open_database
 from .exceptions import CommandError, Quit, StopScript
 from .interpreter import Interpreter
 from .messages import describe_os_error
-from .opening import open_database
 from .output import Output
-from .running import no_garbage_collection
+from .runtime import no_garbage_collection
 from .settings import Settings
 from .steps import Step, run_steps
 
@@ -74,7 +74,7 @@ def _run(shell: Interpreter, steps: Sequence[Step], interactive: bool, single_tr
             try:
                 _run_startup_script(shell)
             except Quit as quit_:
-                return quit_.code or exit_codes.FINE
+                return quit_.code or exit_codes.SUCCESS
             return run_prompt(shell)
         run_steps(shell, steps or [Step("-", is_file=True)], single_transaction)
     finally:

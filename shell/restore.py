@@ -86,37 +86,37 @@ def restore_command(
                 threads=threads,
                 memory_limit=memory_limit,
             )
-            _tell(done, time.monotonic() - began_s, follows=follow)
+            _print_summary(done, time.monotonic() - began_s, follows=follow)
     except Error as error:
         print(describe(error), file=sys.stderr)
         return exit_codes.USAGE if isinstance(error, DataError) else exit_codes.NO_DATABASE
-    return exit_codes.FINE
+    return exit_codes.SUCCESS
 
 
 def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
     from duckraft.engine.restore import list_backups
-    from duckraft.engine.storage.archive.timeline import shown
+    from duckraft.engine.storage.archive.timeline import format_time
 
     rows = [
         (
             one.timeline,
             one.group,
             f"{one.base.size_bytes / 1e6:,.1f} MB",
-            shown(one.base.end_us),
-            shown(one.until_us),
+            format_time(one.base.end_us),
+            format_time(one.until_us),
         )
         for one in list_backups(archive, timeline=timeline, key_file=key_file)
     ]
     print_table([("timeline", "group", "base backup", "from", "to"), *rows])
 
 
-def _tell(done: Restoration, took_s: float, *, follows: bool) -> None:
+def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
     from duckraft.engine.consensus.coordination.outline import home_in
-    from duckraft.engine.storage.archive.timeline import shown
+    from duckraft.engine.storage.archive.timeline import format_time
 
     place = shlex.quote(str(done.path))
     what = f"the cluster with replication groups {', '.join(done.groups)}" if done.groups else "the database"
-    print(f"Restored {what} as of {shown(done.time_us)} into {place}.")
+    print(f"Restored {what} as of {format_time(done.time_us)} into {place}.")
     print(
         f"Applied a base backup and {done.commits:,} commits from timeline {done.timeline} in {took_s:.1f} s."
     )

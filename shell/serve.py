@@ -1,4 +1,4 @@
-"""This module implements `duckraft serve`, which serves a database through `duckraft.proxy.serving`.
+"""This module implements `duckraft serve`, which serves a database through `duckraft.proxy.lifecycle`.
 
 It prints one line to standard output for each listener once that is ready. Committed data survives a restart, however
 the server ended.
@@ -18,14 +18,14 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.parser.dialect import Dialect
 
 from . import exit_codes
-from .cluster.log_lines import Sentences, log_to_standard_error
+from .cluster.log_lines import PlainFormatter, log_to_standard_error
 from .cluster.settings import ADDRESS
 from .messages import describe
-from .running import no_garbage_collection
+from .runtime import no_garbage_collection
 
 if TYPE_CHECKING:
+    from duckraft.proxy.lifecycle import ClientOptions
     from duckraft.proxy.server import Address
-    from duckraft.proxy.serving import ClientOptions
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,9 +42,9 @@ class ServeOptions:
 def run_server(options: ServeOptions) -> int:
     """Serve until a signal comes, or the database cannot recover from a failure. Returns the exit code."""
     from duckraft.engine.database import Database
-    from duckraft.proxy.serving import prepare_process, serve_clients, stop_on_failure
+    from duckraft.proxy.lifecycle import prepare_process, serve_clients, stop_on_failure
 
-    log_to_standard_error(Sentences())
+    log_to_standard_error(PlainFormatter())
     prepare_process(options.clients)
     try:
         database = Database.open(
@@ -59,7 +59,7 @@ def run_server(options: ServeOptions) -> int:
         return _fail(error, exit_codes.USAGE)
     finally:
         database.close()
-    return _fail(failures[0], exit_codes.NO_DATABASE) if failures else exit_codes.FINE
+    return _fail(failures[0], exit_codes.NO_DATABASE) if failures else exit_codes.SUCCESS
 
 
 def announce(protocol: str, address: Address) -> None:
@@ -180,8 +180,8 @@ def serve_command(
     signal stops it immediately.
     """
     with no_garbage_collection():
+        from duckraft.proxy.lifecycle import ClientOptions
         from duckraft.proxy.limits import Limits
-        from duckraft.proxy.serving import ClientOptions
 
     if not postgres and not lines:
         postgres, lines = ("127.0.0.1:5432",), ("127.0.0.1:5433",)

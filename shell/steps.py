@@ -10,7 +10,7 @@ from pathlib import Path
 
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.text_files.encoding import looks_like, refusal
+from duckraft.engine.storage.text_files.encoding import detect_encoding, not_utf8_error
 
 from . import exit_codes
 from .exceptions import CommandError, Quit, StopScript
@@ -78,4 +78,6 @@ def _standard_input() -> Iterator[str]:
             yield decoder.decode(piece)
         yield decoder.decode(b"", final=True)
     except UnicodeDecodeError as error:
-        raise CommandError(refusal("standard input", looks_like(error.object), "").message) from None
+        raise CommandError(
+            not_utf8_error("standard input", detect_encoding(error.object), "").message
+        ) from None

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 from ..lazy import regex
-from .rights import Right
+from .privileges import Privilege
 
 
 def _names(text: str) -> frozenset[str]:
@@ -93,10 +93,10 @@ def is_hidden_setting(name: str) -> bool:
     return _HIDDEN_SETTING.search(name) is not None
 
 
-def right_to_call(name: str) -> Right | bool | None:
+def privilege_to_call(name: str) -> Privilege | bool | None:
     """Return the privilege that a table function needs, True if it needs a superuser, or None if it needs nothing."""
     if name in HARMLESS_TABLES:
         return None
     if name in READING_FILES:
-        return Right.READ_FILES
-    return Right.MONITOR if name in MONITORING else True
+        return Privilege.READ_FILES
+    return Privilege.MONITOR if name in MONITORING else True

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
 from .policies import Policy, RowSecurity
-from .rights import Right, TableRight
+from .privileges import Privilege, TablePrivilege
 from .roles import Access, Object, Priority, Role
 
 if TYPE_CHECKING:
@@ -27,9 +27,9 @@ def access_to_json(access: Access) -> dict[str, Any]:
         **({"row_security": secured} if secured else {}),
         "roles": [_role_to_json(role) for _, role in sorted(access.roles.items())],
         "grants": [
-            {"object": list(target), "role": role, "rights": sorted(rights)}
+            {"object": list(target), "role": role, "rights": sorted(privileges)}
             for target, granted in sorted(access.grants.items())
-            for role, rights in sorted(granted.items())
+            for role, privileges in sorted(granted.items())
         ],
         "owners": [
             {"object": list(target), "role": owner} for target, owner in sorted(access.owners.items())
@@ -39,10 +39,10 @@ def access_to_json(access: Access) -> dict[str, Any]:
 
 def access_from_json(value: Any) -> Access:
     """Decode the output of `access_to_json`. Raises ValueError, KeyError or TypeError."""
-    grants: dict[Object, dict[str, frozenset[TableRight]]] = {}
+    grants: dict[Object, dict[str, frozenset[TablePrivilege]]] = {}
     for each in _list(value["grants"]):
         granted = grants.setdefault(_object(each["object"]), {})
-        granted[_text(each["role"])] = frozenset(TableRight(right) for right in _list(each["rights"]))
+        granted[_text(each["role"])] = frozenset(TablePrivilege(right) for right in _list(each["rights"]))
     roles = [_role_from_json(role) for role in _list(value["roles"])]
     owners = {_object(each["object"]): _text(each["role"]) for each in _list(value["owners"])}
     made = value.get("made", 0)
@@ -106,7 +106,7 @@ def _role_from_json(value: Any) -> Role:
         connection_limit=_limit(value["connection_limit"]),
         valid_until=None if until is None else datetime.fromisoformat(_text(until)),
         members_of=frozenset(_text(name) for name in _list(value["members_of"])),
-        system=frozenset(Right(right) for right in _list(value["system"])),
+        system=frozenset(Privilege(right) for right in _list(value["system"])),
         settings={_text(name): _text(setting) for name, setting in dict(value.get("settings", {})).items()},
         identity=_text(value.get("identity", "")),
         statement_limit_ms=_limit(value.get("statement_limit_ms")),

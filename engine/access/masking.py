@@ -5,7 +5,7 @@ names and values that are known to be safe are shown. Everything else becomes `'
 misquoted, commented out or not valid SQL. In queries and DML, only strings that look like credentials are masked.
 Without any, the same string object is returned in about a microsecond.
 
-`harmless.py` lists what is safe, and `hiding.py` finds the parts to mask.
+`allowlist.py` lists what is safe, and `secret_scanner.py` finds the parts to mask.
 """
 
 from __future__ import annotations
@@ -14,16 +14,16 @@ import re
 
 from ..lazy import regex
 from ..parser.lexer import scan
-from ..parser.text_cache import by_text
-from .harmless import CLAUSES, words
-from .hiding import hidden_parts
+from ..parser.text_cache import cached_by_text
+from .allowlist import CLAUSES, words
+from .secret_scanner import hidden_parts
 
 MASK = "'***'"
 _LONGEST = 20_000
 """A text that needs scanning is truncated to this many characters."""
 
 _FIRST_WORD = re.compile(r"[\s(]*(?:explain\s+(?:analyze\s+)?)?([a-z]+)")
-_OF_ROWS = words(
+_PLAIN_VERBS = words(
     """
     select from values with insert update delete merge table truncate execute deallocate declare fetch close move
     begin start commit end rollback abort savepoint release hold show describe summarize checkpoint analyze vacuum use
@@ -59,12 +59,12 @@ _SETS = re.compile(r"(?<!update)\s+set\s")
 _MAY_SET = frozenset({"update", "with"})
 
 
-@by_text
+@cached_by_text
 def is_plain(sql: str) -> bool:
     """Return whether a text is a query or DML with no sign of a secret, so that its parameters are safe too."""
     lowered = sql.lower()
     first = _FIRST_WORD.match(lowered)
-    if first is None or first[1] not in _OF_ROWS:
+    if first is None or first[1] not in _PLAIN_VERBS:
         return False
     if _has_sign(lowered) or (first[1] not in _MAY_SET and "set" in lowered and _SETS.search(lowered)):
         return False

@@ -8,7 +8,7 @@ _REMEMBERED = 10_000
 _LONGEST_SHAPE = 20_000
 
 
-class Permissions:
+class PermissionCache:
     """The sessions of a database share this thread-safe cache of successful privilege checks."""
 
     def __init__(self) -> None:

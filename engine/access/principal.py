@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Protocol
 
 from ..lazy import dataclass
-from .rights import Right, TableRight
+from .privileges import Privilege, TablePrivilege
 from .roles import Access, Object
 
-FILE_RIGHTS = frozenset({Right.READ_FILES, Right.WRITE_FILES, Right.LOAD_EXTENSIONS})
+FILE_PRIVILEGES = frozenset({Privilege.READ_FILES, Privilege.WRITE_FILES, Privilege.LOAD_EXTENSIONS})
 
 
 class Principal(Protocol):
@@ -24,11 +24,11 @@ class Principal(Protocol):
         """Return the role's unique identity, which is empty for an anonymous client."""
         ...
 
-    def may(self, right: Right) -> bool:
+    def may(self, right: Privilege) -> bool:
         """Return whether the principal has a system privilege."""
         ...
 
-    def may_on(self, target: Object, right: TableRight) -> bool:
+    def may_on(self, target: Object, right: TablePrivilege) -> bool:
         """Return whether the principal has a privilege on a table, view or sequence."""
         ...
 
@@ -49,10 +49,10 @@ class RolePrincipal:
     def identity(self) -> str:
         return self.access.role(self.name).identity
 
-    def may(self, right: Right) -> bool:
-        return (self.allows_files and right in FILE_RIGHTS) or self.access.may(self.name, right)
+    def may(self, right: Privilege) -> bool:
+        return (self.allows_files and right in FILE_PRIVILEGES) or self.access.may(self.name, right)
 
-    def may_on(self, target: Object, right: TableRight) -> bool:
+    def may_on(self, target: Object, right: TablePrivilege) -> bool:
         return self.access.may_on(self.name, target, right)
 
     def owns(self, target: Object) -> bool:
@@ -60,16 +60,16 @@ class RolePrincipal:
 
 
 @dataclass(frozen=True, slots=True)
-class Anybody:
+class AnonymousPrincipal:
     """A remote client of a database without users may do everything except access files and load extensions."""
 
     name: str = ""
     identity: str = ""
 
-    def may(self, right: Right) -> bool:
-        return right not in FILE_RIGHTS
+    def may(self, right: Privilege) -> bool:
+        return right not in FILE_PRIVILEGES
 
-    def may_on(self, target: Object, right: TableRight) -> bool:  # noqa: ARG002  (as in Principal)
+    def may_on(self, target: Object, right: TablePrivilege) -> bool:  # noqa: ARG002  (as in Principal)
         return True
 
     def owns(self, target: Object) -> bool:  # noqa: ARG002  (as in Principal)

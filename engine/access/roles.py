@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .policies import RowSecurity
-from .rights import Right, TableRight
+from .privileges import Privilege, TablePrivilege
 
 if TYPE_CHECKING:
     from .verifiers import Verifier
@@ -36,7 +36,7 @@ Object = tuple[str, str, str]
 COLUMN = "COLUMN "
 """The kind of a column is this followed by its name. Its schema and name are those of its table."""
 
-COLUMN_RIGHTS = (TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE)
+COLUMN_PRIVILEGES = (TablePrivilege.SELECT, TablePrivilege.INSERT, TablePrivilege.UPDATE)
 
 THE_DATABASE: Object = ("DATABASE", "", "")
 """This object stands for a database created by CREATE DATABASE, so that it can have an owner."""
@@ -76,7 +76,7 @@ class Role:
     connection_limit: int | None = None
     valid_until: datetime | None = None
     members_of: frozenset[str] = frozenset()
-    system: frozenset[Right] = frozenset()
+    system: frozenset[Privilege] = frozenset()
     settings: Mapping[str, str] = field(default_factory=dict)
     identity: str = ""
     statement_limit_ms: int | None = None
@@ -96,7 +96,7 @@ class Role:
             object.__setattr__(self, "identity", self.name)
 
 
-BACKUP_ROLE = Role("duckraft_backup", system=frozenset({Right.BACKUP}))
+BACKUP_ROLE = Role("duckraft_backup", system=frozenset({Privilege.BACKUP}))
 """This built-in role is added to a database when it is first granted. Its name prefix is reserved."""
 
 
@@ -108,7 +108,7 @@ class Access:
     """
 
     roles: Mapping[str, Role] = field(default_factory=dict)
-    grants: Mapping[Object, Mapping[str, frozenset[TableRight]]] = field(default_factory=dict)
+    grants: Mapping[Object, Mapping[str, frozenset[TablePrivilege]]] = field(default_factory=dict)
     owners: Mapping[Object, str] = field(default_factory=dict)
     made: int = 0
     row_security: Mapping[Object, RowSecurity] = field(default_factory=dict)
@@ -177,7 +177,7 @@ class Access:
                 waiting += role.members_of if role.inherits or not only_inherited else ()
         return frozenset(found)
 
-    def may(self, name: str, right: Right) -> bool:
+    def may(self, name: str, right: Privilege) -> bool:
         """Return whether a role has a system privilege."""
         if self.is_superuser(name):
             return True
@@ -221,14 +221,14 @@ class Access:
         """Return whether a role owns an object or may act as its owner."""
         return self.is_superuser(name) or self.owners.get(target) in self.acting_as(name)
 
-    def may_on(self, name: str, target: Object, right: TableRight) -> bool:
+    def may_on(self, name: str, target: Object, right: TablePrivilege) -> bool:
         """Return whether a role has a privilege on a table, view or sequence."""
         if self.owns(name, target):
             return True
         granted = self.grants.get(target, {})
         return any(right in granted.get(one, ()) for one in self.acting_as(name))
 
-    def granted_columns(self, name: str, table: Object, right: TableRight) -> set[str]:
+    def granted_columns(self, name: str, table: Object, right: TablePrivilege) -> set[str]:
         """Return the columns on which a role has a privilege through a column-level grant."""
         return {
             one[0].removeprefix(COLUMN) for one in self.columns_of(table) if self.may_on(name, one, right)
@@ -254,8 +254,8 @@ class Access:
     def is_restricted(self, name: str, table: Object) -> bool:
         """Return whether policies or column privileges hide a part of a table from a role."""
         return self.is_subject(name, table) or (
-            not self.may_on(name, table, TableRight.SELECT)
-            and any(self.granted_columns(name, table, right) for right in COLUMN_RIGHTS)
+            not self.may_on(name, table, TablePrivilege.SELECT)
+            and any(self.granted_columns(name, table, right) for right in COLUMN_PRIVILEGES)
         )
 
     def restricted_tables(self, name: str) -> set[Object]:
@@ -296,9 +296,16 @@ class Access:
 
     def may_write(self, name: str, target: Object) -> bool:
         """Return whether a role has any write privilege on a table or one of its columns."""
-        rights = (TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE, TableRight.TRUNCATE)
+        privileges = (
+            TablePrivilege.INSERT,
+            TablePrivilege.UPDATE,
+            TablePrivilege.DELETE,
+            TablePrivilege.TRUNCATE,
+        )
         return any(
-            self.may_on(name, one, right) for one in (target, *self.columns_of(target)) for right in rights
+            self.may_on(name, one, right)
+            for one in (target, *self.columns_of(target))
+            for right in privileges
         )
 
     def with_role(self, role: Role) -> Access:
@@ -350,14 +357,14 @@ class Access:
         makers = {**names, NO_USER: NO_USER}
         grants = {
             (kind, schema, makers[name] if _is_default(kind) else name): {
-                names[one]: rights for one, rights in granted.items() if one in names
+                names[one]: privileges for one, privileges in granted.items() if one in names
             }
             for (kind, schema, name), granted in self.grants.items()
             if name in makers or not _is_default(kind)
         }
         owners = {target: names[owner] for target, owner in self.owners.items() if owner in names}
         row_security = {table: one.with_role_names(names) for table, one in self.row_security.items()}
-        return Access(other.roles, _filled(grants), owners, other.made, row_security)
+        return Access(other.roles, _without_empty(grants), owners, other.made, row_security)
 
     def with_membership(self, name: str, group: str) -> Access:
         """Make a role a member of another. Raises ProgrammingError (0LP01) if that would form a cycle."""
@@ -370,19 +377,19 @@ class Access:
             )
         return self.with_role(replace(role, members_of=role.members_of | {other.name}))
 
-    def with_grant(self, target: Object, name: str, rights: Iterable[TableRight]) -> Access:
+    def with_grant(self, target: Object, name: str, privileges: Iterable[TablePrivilege]) -> Access:
         """Grant privileges on an object to a role or to PUBLIC."""
         granted = self.grants.get(target, {})
         one = self._grantee(name)
-        added = {**granted, one: granted.get(one, frozenset()) | frozenset(rights)}
+        added = {**granted, one: granted.get(one, frozenset()) | frozenset(privileges)}
         return replace(self, grants={**self.grants, target: added})
 
-    def without_grant(self, target: Object, name: str, rights: Iterable[TableRight]) -> Access:
+    def without_grant(self, target: Object, name: str, privileges: Iterable[TablePrivilege]) -> Access:
         """Revoke a role's privileges on an object."""
         granted = self.grants.get(target, {})
         one = self._grantee(name)
-        left = {**granted, one: granted.get(one, frozenset()) - frozenset(rights)}
-        return replace(self, grants=_filled({**self.grants, target: left}))
+        left = {**granted, one: granted.get(one, frozenset()) - frozenset(privileges)}
+        return replace(self, grants=_without_empty({**self.grants, target: left}))
 
     def with_owner(self, target: Object, name: str) -> Access:
         """Set the owner of an object. An empty name removes the owner."""
@@ -396,12 +403,12 @@ class Access:
             changed = changed if target in changed.owners else changed.with_owner(target, name)
         return changed
 
-    def with_defaults(self, target: Object, kind: str, maker: str) -> Access:
+    def with_defaults(self, target: Object, kind: str, creator: str) -> Access:
         """Apply the creator's default privileges of a kind, such as NEW_TABLES, to a new object."""
         changed = self
         for schema in ("", target[1]):
-            for name, rights in self.grants.get((kind, schema, maker.lower()), {}).items():
-                changed = changed.with_grant(target, name, rights)
+            for name, privileges in self.grants.get((kind, schema, creator.lower()), {}).items():
+                changed = changed.with_grant(target, name, privileges)
         return changed
 
     def without_objects(self, gone: Iterable[Object]) -> Access:
@@ -449,12 +456,12 @@ def _is_default(kind: str) -> bool:
     return kind in (NEW_TABLES, NEW_SEQUENCES)
 
 
-def _filled(
-    grants: Mapping[Object, Mapping[str, frozenset[TableRight]]],
-) -> dict[Object, dict[str, frozenset[TableRight]]]:
+def _without_empty(
+    grants: Mapping[Object, Mapping[str, frozenset[TablePrivilege]]],
+) -> dict[Object, dict[str, frozenset[TablePrivilege]]]:
     """Return the grants without empty entries."""
     kept = {
-        target: {role: rights for role, rights in granted.items() if rights}
+        target: {role: privileges for role, privileges in granted.items() if privileges}
         for target, granted in grants.items()
     }
     return {target: granted for target, granted in kept.items() if granted}

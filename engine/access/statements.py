@@ -30,8 +30,8 @@ from ..lazy import dataclass
 from ..parser.durations import milliseconds
 from ..parser.lexer import Kind
 from ..parser.words import Words
-from .rights import Right, TableRight
-from .roles import COLUMN_RIGHTS, NEW_SEQUENCES, NEW_TABLES, Priority
+from .privileges import Privilege, TablePrivilege
+from .roles import COLUMN_PRIVILEGES, NEW_SEQUENCES, NEW_TABLES, Priority
 
 _ROLE_USAGE = (
     "CREATE USER name [PASSWORD 'text'] [[NO]LOGIN] [[NO]SUPERUSER] [CONNECTION LIMIT n] [VALID UNTIL 'time']"
@@ -40,14 +40,15 @@ _ROLE_USAGE = (
     " ALTER USER takes the same, RENAME TO, SET setting = value [LOCKED] and RESET setting."
 )
 _GRANT_USAGE = (
-    f"GRANT {' | '.join(TableRight)} | ALL ON [TABLE] name TO role; GRANT {' | '.join(Right)} | ALL ON SYSTEM TO role;"
+    f"GRANT {' | '.join(TablePrivilege)} | ALL ON [TABLE] name TO role;"
+    f" GRANT {' | '.join(Privilege)} | ALL ON SYSTEM TO role;"
     " GRANT role TO role; REVOKE … FROM role."
 )
 DEFAULT_USAGE = (
     "ALTER DEFAULT PRIVILEGES [FOR ROLE role [, …]] [IN SCHEMA schema [, …]] {GRANT | REVOKE} right [, …]"
     " ON {TABLES | SEQUENCES} {TO | FROM} role [, …]"
 )
-_OF_ALL = {
+_IMPLICIT_PRIVILEGES = {
     "SCHEMA": ("USAGE",),
     "SCHEMAS": ("USAGE",),
     "DATABASE": ("CONNECT", "TEMP", "TEMPORARY"),
@@ -121,24 +122,24 @@ class GrantOnTables:
     """
 
     gives: bool
-    rights: tuple[TableRight, ...]
+    rights: tuple[TablePrivilege, ...]
     tables: tuple[tuple[str, ...], ...] | None
     schema: str
     roles: tuple[str, ...]
     only_sequences: bool = False
-    columns: tuple[tuple[TableRight, str], ...] = ()
+    columns: tuple[tuple[TablePrivilege, str], ...] = ()
     """These privileges are on single columns."""
 
 
 @dataclass(frozen=True, slots=True)
-class GrantOnNew:
+class AlterDefaultPrivileges:
     """This is a parsed ALTER DEFAULT PRIVILEGES.
 
     `kind` is NEW_TABLES or NEW_SEQUENCES. Empty `makers` means the current user, and empty `schemas` all schemas.
     """
 
     gives: bool
-    rights: tuple[TableRight, ...]
+    rights: tuple[TablePrivilege, ...]
     kind: str
     roles: tuple[str, ...]
     makers: tuple[str, ...]
@@ -146,7 +147,7 @@ class GrantOnNew:
 
 
 @dataclass(frozen=True, slots=True)
-class GrantOfAll:
+class RedundantGrant:
     """This is a GRANT of a privilege that every role already has, such as USAGE on a schema."""
 
     roles: tuple[str, ...]
@@ -157,7 +158,7 @@ class GrantOnSystem:
     """This grants system privileges, or revokes them if `gives` is false."""
 
     gives: bool
-    rights: tuple[Right, ...]
+    rights: tuple[Privilege, ...]
     roles: tuple[str, ...]
 
 
@@ -188,8 +189,8 @@ AccessStatement = (
     | GrantOnSystem
     | GrantRoles
     | ChangeOwner
-    | GrantOnNew
-    | GrantOfAll
+    | AlterDefaultPrivileges
+    | RedundantGrant
 )
 
 
@@ -339,40 +340,40 @@ def _time(words: Words) -> datetime | None:
     return found if found.tzinfo is not None else found.replace(tzinfo=UTC)
 
 
-def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | GrantOfAll:
-    columns: list[tuple[TableRight, str]] = []
+def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | RedundantGrant:
+    columns: list[tuple[TablePrivilege, str]] = []
     named = _granted(words, columns)
     if columns:
         words.expect("ON")
         words.take("TABLE")
-        return replace(_on_tables(words, _table_rights(named), gives), columns=tuple(columns))
+        return replace(_on_tables(words, _table_privileges(named), gives), columns=tuple(columns))
     if not words.take("ON"):
         groups = tuple(named)
-        return GrantRoles(gives, groups, _receivers(words, gives))
+        return GrantRoles(gives, groups, _grantees(words, gives))
     if words.take("SYSTEM"):
-        return GrantOnSystem(gives, _system_rights(named), _receivers(words, gives))
+        return GrantOnSystem(gives, _system_privileges(named), _grantees(words, gives))
     if words.take("ALL", "TABLES", "IN", "SCHEMA"):
-        return GrantOnTables(gives, _table_rights(named), None, words.name(), _receivers(words, gives))
+        return GrantOnTables(gives, _table_privileges(named), None, words.name(), _grantees(words, gives))
     if words.take("ALL", "SEQUENCES", "IN", "SCHEMA"):
-        rights, schema = _sequence_rights(named), words.name()
-        return GrantOnTables(gives, rights, None, schema, _receivers(words, gives), only_sequences=True)
-    behind = [lexeme.upper or lexeme.text for lexeme in words.lexemes[words.index + 1 : words.index + 2]]
-    is_table = behind in (["TO"], ["FROM"], [","], ["."])  # A table may be named `schema`.
+        rights, schema = _sequence_privileges(named), words.name()
+        return GrantOnTables(gives, rights, None, schema, _grantees(words, gives), only_sequences=True)
+    following = [lexeme.upper or lexeme.text for lexeme in words.lexemes[words.index + 1 : words.index + 2]]
+    is_table = following in (["TO"], ["FROM"], [","], ["."])  # A table may be named `schema`.
     if not is_table and (kind := words.take_one("SCHEMA", "DATABASE")):
         _names(words)
-        return _of_all(words, named, kind, gives)
+        return _redundant_grant(words, named, kind, gives)
     is_sequence = words.take_one("TABLE", "SEQUENCE") == "SEQUENCE"
-    return _on_tables(words, _sequence_rights(named) if is_sequence else _table_rights(named), gives)
+    return _on_tables(words, _sequence_privileges(named) if is_sequence else _table_privileges(named), gives)
 
 
-def _on_tables(words: Words, rights: tuple[TableRight, ...], gives: bool) -> GrantOnTables:
+def _on_tables(words: Words, rights: tuple[TablePrivilege, ...], gives: bool) -> GrantOnTables:
     tables = [words.qualified_name()]
     while words.take(","):
         tables.append(words.qualified_name())
-    return GrantOnTables(gives, rights, tuple(tables), "", _receivers(words, gives))
+    return GrantOnTables(gives, rights, tuple(tables), "", _grantees(words, gives))
 
 
-def _granted(words: Words, columns: list[tuple[TableRight, str]] | None = None) -> list[str]:
+def _granted(words: Words, columns: list[tuple[TablePrivilege, str]] | None = None) -> list[str]:
     """Read the privileges or roles after GRANT or REVOKE. Privileges with a column list go to `columns` instead."""
     named: list[str] = []
     while not (named or columns) or words.take(","):
@@ -382,13 +383,13 @@ def _granted(words: Words, columns: list[tuple[TableRight, str]] | None = None) 
             named[-1] += f" {words.name()}"
         if columns is not None and words.next is not None and words.next.text == "(":
             written = named.pop()
-            if not (rights := [one for one in _table_rights([written]) if one in COLUMN_RIGHTS]):
-                raise _no_such_right([written], "a column", [*COLUMN_RIGHTS])
+            if not (rights := [one for one in _table_privileges([written]) if one in COLUMN_PRIVILEGES]):
+                raise _invalid_privilege([written], "a column", [*COLUMN_PRIVILEGES])
             columns += [(right, name) for name in words.names() for right in rights]
     return named
 
 
-def _defaults(words: Words) -> GrantOnNew | GrantOfAll:
+def _defaults(words: Words) -> AlterDefaultPrivileges | RedundantGrant:
     makers: tuple[str, ...] = ()
     schemas: tuple[str, ...] = ()
     while not (verb := words.take_one("GRANT", "REVOKE")):
@@ -400,49 +401,52 @@ def _defaults(words: Words) -> GrantOnNew | GrantOfAll:
     gives, named = verb == "GRANT", _granted(words)
     words.expect("ON")
     if kind := words.take_one("SCHEMAS", "FUNCTIONS", "ROUTINES", "TYPES"):
-        return _of_all(words, named, kind, gives)
+        return _redundant_grant(words, named, kind, gives)
     if words.take("SEQUENCES"):
-        return GrantOnNew(
-            gives, _sequence_rights(named), NEW_SEQUENCES, _receivers(words, gives), makers, schemas
+        return AlterDefaultPrivileges(
+            gives, _sequence_privileges(named), NEW_SEQUENCES, _grantees(words, gives), makers, schemas
         )
     words.expect("TABLES")
-    return GrantOnNew(gives, _table_rights(named), NEW_TABLES, _receivers(words, gives), makers, schemas)
+    return AlterDefaultPrivileges(
+        gives, _table_privileges(named), NEW_TABLES, _grantees(words, gives), makers, schemas
+    )
 
 
-def _of_all(words: Words, named: list[str], kind: str, gives: bool) -> GrantOfAll:
+def _redundant_grant(words: Words, named: list[str], kind: str, gives: bool) -> RedundantGrant:
     """Parse a GRANT of privileges that every role has. Raises NotSupportedError for other privileges or REVOKE."""
-    if not gives or any(name.upper() not in _OF_ALL[kind] for name in named):
+    if not gives or any(name.upper() not in _IMPLICIT_PRIVILEGES[kind] for name in named):
         raise NotSupportedError(
             f"{'GRANT' if gives else 'REVOKE'} {', '.join(named).upper()} ON {kind} is not supported",
-            hint=f"All roles have {_OF_ALL[kind][0]}. Use GRANT DEFINE ON SYSTEM to allow creating objects.",
+            hint=f"All roles have {_IMPLICIT_PRIVILEGES[kind][0]}."
+            " Use GRANT DEFINE ON SYSTEM to allow creating objects.",
         )
-    return GrantOfAll(_receivers(words, gives))
+    return RedundantGrant(_grantees(words, gives))
 
 
-def _sequence_rights(named: list[str]) -> tuple[TableRight, ...]:
+def _sequence_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
     """Parse sequence privileges. USAGE maps to UPDATE, which duckraft requires for drawing values."""
-    return _table_rights(["UPDATE" if name.upper() == "USAGE" else name for name in named])
+    return _table_privileges(["UPDATE" if name.upper() == "USAGE" else name for name in named])
 
 
-def _system_rights(named: list[str]) -> tuple[Right, ...]:
+def _system_privileges(named: list[str]) -> tuple[Privilege, ...]:
     if [name.upper() for name in named] in (["ALL"], ["ALL PRIVILEGES"]):
-        return tuple(Right)
+        return tuple(Privilege)
     try:
-        return tuple(Right(name.upper()) for name in named)
+        return tuple(Privilege(name.upper()) for name in named)
     except ValueError:
-        raise _no_such_right(named, "the system", [*Right]) from None
+        raise _invalid_privilege(named, "the system", [*Privilege]) from None
 
 
-def _table_rights(named: list[str]) -> tuple[TableRight, ...]:
+def _table_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
     if [name.upper() for name in named] in (["ALL"], ["ALL PRIVILEGES"]):
-        return tuple(TableRight)
+        return tuple(TablePrivilege)
     try:
-        return tuple(TableRight(name.upper()) for name in named)
+        return tuple(TablePrivilege(name.upper()) for name in named)
     except ValueError:
-        raise _no_such_right(named, "a table", [*TableRight]) from None
+        raise _invalid_privilege(named, "a table", [*TablePrivilege]) from None
 
 
-def _no_such_right(named: list[str], target: str, known: list[str]) -> ProgrammingError:
+def _invalid_privilege(named: list[str], target: str, known: list[str]) -> ProgrammingError:
     wrong = next(name for name in named if name.upper() not in known)
     return ProgrammingError(
         f'invalid privilege "{wrong}" for {target}',
@@ -451,7 +455,7 @@ def _no_such_right(named: list[str], target: str, known: list[str]) -> Programmi
     )
 
 
-def _receivers(words: Words, gives: bool) -> tuple[str, ...]:
+def _grantees(words: Words, gives: bool) -> tuple[str, ...]:
     words.expect("TO" if gives else "FROM")
     return _names(words)
 

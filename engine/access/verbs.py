@@ -5,12 +5,12 @@ When in doubt, it assumes that a statement may contain secrets.
 
 from __future__ import annotations
 
-from .harmless import words
+from .allowlist import words
 
 SETTING = frozenset({"SET", "PRAGMA", "CALL"})
 WITH_PATH = frozenset({"ATTACH", "EXPORT", "IMPORT", "INSTALL", "LOAD"})
-DEFINING = frozenset({"CREATE", "ALTER"})
-OF_DATA = words(
+DDL_VERBS = frozenset({"CREATE", "ALTER"})
+DATA_VERBS = words(
     """
     SELECT FROM VALUES WITH INSERT UPDATE DELETE MERGE TABLE TRUNCATE PIVOT UNPIVOT EXECUTE DEALLOCATE DECLARE FETCH
     CLOSE MOVE BEGIN START COMMIT END ROLLBACK ABORT SAVEPOINT RELEASE HOLD SHOW DESCRIBE DESC SUMMARIZE CHECKPOINT
@@ -20,7 +20,7 @@ OF_DATA = words(
     """
 )
 """These verbs start statements whose values are only data or names."""
-GUARDED = SETTING | WITH_PATH | DEFINING | {"COPY"}
+GUARDED = SETTING | WITH_PATH | DDL_VERBS | {"COPY"}
 """These verbs start statements that may contain secrets."""
 
 MODIFIERS = words("OR REPLACE TEMP TEMPORARY PERSISTENT LOCAL UNIQUE RECURSIVE IF NOT EXISTS")
@@ -34,14 +34,14 @@ SCOPES = frozenset({"GLOBAL", "SESSION", "LOCAL", "VARIABLE", "CLUSTER", "PERSIS
 """These words may appear between SET and a name."""
 
 
-def meant(word: str) -> str:
+def closest_verb(word: str) -> str:
     """Return the verb that a word most resembles, preferring guarded verbs, or the word itself if none is close."""
-    if word in GUARDED or word in OF_DATA or word in OBJECTS | SCOPES | MODIFIERS:
+    if word in GUARDED or word in DATA_VERBS or word in OBJECTS | SCOPES | MODIFIERS:
         return word
     guarded, likeness = _nearest(word, GUARDED)
     if sorted(word) == sorted(guarded):
         return guarded
-    of_data, likeness_of_data = _nearest(word, OF_DATA)
+    of_data, likeness_of_data = _nearest(word, DATA_VERBS)
     if likeness_of_data > max(likeness, 0.75) or sorted(word) == sorted(of_data):
         return of_data
     return guarded if likeness > 0.6 else word

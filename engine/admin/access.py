@@ -11,7 +11,7 @@ from dataclasses import field
 from datetime import datetime
 from typing import Any
 
-from ..access.rights import Right, TableRight
+from ..access.privileges import Privilege, TablePrivilege
 from ..access.verifiers import Verifier
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
@@ -134,7 +134,7 @@ class Access:
 
     def grant(
         self,
-        rights: Sequence[Right | TableRight | str] | Right | TableRight | str,
+        rights: Sequence[Privilege | TablePrivilege | str] | Privilege | TablePrivilege | str,
         to: str,
         on: Name | None = None,
     ) -> None:
@@ -142,16 +142,16 @@ class Access:
 
         Raises ProgrammingError for an unknown privilege (0LP01), role (42704) or table (42P01).
         """
-        self._execute(f"GRANT {_rights(rights)} ON {_target(on)} TO {_role(to)}", None)
+        self._execute(f"GRANT {_privilege_list(rights)} ON {_target(on)} TO {_role(to)}", None)
 
     def revoke(
         self,
-        rights: Sequence[Right | TableRight | str] | Right | TableRight | str,
+        rights: Sequence[Privilege | TablePrivilege | str] | Privilege | TablePrivilege | str,
         role: str,
         on: Name | None = None,
     ) -> None:
         """Revoke privileges. Raises like `grant`."""
-        self._execute(f"REVOKE {_rights(rights)} ON {_target(on)} FROM {_role(role)}", None)
+        self._execute(f"REVOKE {_privilege_list(rights)} ON {_target(on)} FROM {_role(role)}", None)
 
     def add_member(self, role: str, member: str) -> None:
         """Grant `role` to `member`. Raises ProgrammingError: 42704 for an unknown role, 0LP01 for a cycle."""
@@ -172,7 +172,7 @@ def _password(password: str | None) -> list[str]:
     return [f"PASSWORD {quote_string(str(verifier))}"]
 
 
-def _rights(rights: Any) -> str:
+def _privilege_list(rights: Any) -> str:
     """Format privileges for GRANT. They are not quoted, and the parser rejects unknown ones."""
     return str(rights) if isinstance(rights, str) else ", ".join(map(str, rights))
 

@@ -13,7 +13,7 @@ from typing import TypeVar
 from ..gateway.services.backups import ArchiveStatus, BackupInfo, CommitInfo, RestoredTable, Verification
 from ..parser.words import Words
 from ..types import Row, quote_identifier, quote_string
-from .hosts import Open, execute_alone
+from .session_interface import SessionFactory, execute_alone
 
 T = TypeVar("T")
 
@@ -24,7 +24,7 @@ Moment = datetime | timedelta | str
 class Backups:
     """This thread-safe API runs each backup statement in a new session from `open_session`."""
 
-    def __init__(self, open_session: Open) -> None:
+    def __init__(self, open_session: SessionFactory) -> None:
         self._open = open_session
 
     def configure(
@@ -74,15 +74,17 @@ class Backups:
         """Return the archived commits, as SHOW COMMITS lists them."""
         clauses = (
             _clause("OF", table, _name),
-            _clause("SINCE", since, _moment),
-            _clause("UNTIL", until, _moment),
+            _clause("SINCE", since, _time_literal),
+            _clause("UNTIL", until, _time_literal),
             _clause("LIMIT", limit, "{:d}".format),
         )
         return [CommitInfo(*row) for row in self._rows(f"SHOW COMMITS{''.join(clauses)}")]
 
     def restore_table(self, table: str, to: Moment | CommitInfo, *, name: str | None = None) -> RestoredTable:
         """Restore a table as of a point in time, or just before a commit, optionally under another `name`."""
-        when = f"BEFORE POSITION {to.position}" if isinstance(to, CommitInfo) else f"AS OF {_moment(to)}"
+        when = (
+            f"BEFORE POSITION {to.position}" if isinstance(to, CommitInfo) else f"AS OF {_time_literal(to)}"
+        )
         session = self._open()
         try:
             sql = f"RESTORE TABLE {_name(table)} {when}{_clause('AS', name, _name)}"
@@ -111,5 +113,5 @@ def _span(value: timedelta | str) -> str:
     return f"{value.total_seconds():f}s" if isinstance(value, timedelta) else str(value)
 
 
-def _moment(value: Moment) -> str:
+def _time_literal(value: Moment) -> str:
     return quote_string(f"{_span(value)} ago" if isinstance(value, timedelta) else str(value))

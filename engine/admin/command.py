@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from ..access.rights import Right
+from ..access.privileges import Privilege
 from ..errors import Notice
 from ..gateway.results.result import Result
 from ..lazy import dataclass
@@ -51,7 +51,7 @@ class Command:
     help: str
     example: str
     group: str
-    right: Right | None = None
+    right: Privilege | None = None
     run: Callable[[Call], Result] | None = None
     lists: str = ""
     prepares: tuple[str, ...] = ()

@@ -15,7 +15,7 @@ from . import registry
 DATABASE = "admin"
 """Clients connect to the console under this database name."""
 
-_TAKEN = frozenset(
+_ALLOWED_KINDS = frozenset(
     {
         StatementKind.ADMIN,
         StatementKind.SHOW_CATALOG,
@@ -44,8 +44,8 @@ def translated(sql: str) -> str:
     elif words[:2] == ["CHECK", "TABLE"]:  # Its result quotes values of rows.
         raise _refusal(1)
     elif kind is StatementKind.ADMIN:
-        _check_none(lexemes[1:])
-    elif kind not in _TAKEN and not _is_setting(words) and not _is_resource(kind, words):
+        _reject_subqueries(lexemes[1:])
+    elif kind not in _ALLOWED_KINDS and not _is_setting(words) and not _is_resource(kind, words):
         raise registry.unknown(sql) or _refusal(1)
     return f"FROM duckraft.databases{sql[lexemes[1].end :]}" if is_databases else sql
 
@@ -54,10 +54,10 @@ def _check_tail(tail: list[Lexeme]) -> None:
     """Raise ProgrammingError unless the rest of a SHOW follows its grammar and reads no other table."""
     if tail and tail[0].text != ";" and tail[0].upper not in _TAIL:
         raise _refusal(tail[0].start + 1)
-    _check_none(tail)
+    _reject_subqueries(tail)
 
 
-def _check_none(lexemes: list[Lexeme]) -> None:
+def _reject_subqueries(lexemes: list[Lexeme]) -> None:
     """Raise ProgrammingError if the lexemes contain a query. `IS DISTINCT FROM` and `extract(… FROM …)` are allowed."""
     for before, lexeme in zip([None, *lexemes], lexemes, strict=False):
         begins = before is None or before.text == "(" or lexeme.upper in _SETS

@@ -13,7 +13,7 @@ from dataclasses import field
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from ..access.rights import Right
+from ..access.privileges import Privilege
 from ..consensus.coordination import locks as leased
 from ..consensus.coordination.cluster_settings import setting_named
 from ..consensus.coordination.store import TTL_MAX_S, Store
@@ -26,7 +26,7 @@ from ..parser.lexer import Kind, significant
 from ..retry import attempts
 from ..transactions.locks import Mode
 from ..types import Parameters, quote_string
-from .clustered import cluster_of
+from .cluster_lookup import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.services.cluster import Cluster, NodeState
@@ -36,7 +36,7 @@ _OWNERS = itertools.count(1)
 _TTL_MIN_S = 1.0
 _STEP_S = 0.05
 """A waiter polls a lock with a TTL at this interval."""
-_LOOK_S = 60.0
+_WATCH_TIMEOUT_S = 60.0
 """A watch without a timeout waits this long per request for the cluster settings to change."""
 
 
@@ -166,11 +166,11 @@ class ResourceLocks:
     def _check_may_use(self, name: str, token: int | None) -> None:
         """Raise ProgrammingError (42501) for the token of another role's lock, unless the client may OPERATE."""
         access, client = self._gateway.access, self._client
-        if token is None or not access.has_users or access.may_everything(client):
+        if token is None or not access.has_users or access.is_unrestricted(client):
             return
         held = leased.holder(self._gateway.coordination, name)
         is_foreign = held is not None and held.token == token and held.role not in (None, client.identity)
-        if is_foreign and not access.rules.may(client.user, Right.OPERATE):
+        if is_foreign and not access.rules.may(client.user, Privilege.OPERATE):
             raise ProgrammingError(
                 f"permission denied: the lock on resource '{name}' belongs to another role",
                 sqlstate="42501",
@@ -291,7 +291,7 @@ def _changes(cluster: Cluster, timeout_s: float | None) -> Iterator[dict[str, st
     known = cluster.configuration()
     yield known
     while True:
-        changed = cluster.changed_configuration(known, _LOOK_S if timeout_s is None else timeout_s)
+        changed = cluster.changed_configuration(known, _WATCH_TIMEOUT_S if timeout_s is None else timeout_s)
         if changed is not None:
             known = changed
             yield known

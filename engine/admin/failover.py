@@ -3,8 +3,8 @@
 A method either completes its operation, or raises an error that explains why it stopped. Whichever node is called, the
 change applies to all nodes, and to every replication group that has a primary.
 
-`replication` detects and handles node failures, and `duckraft.proxy.node.groups.upkeep` notifies the groups of drained
-nodes.
+`replication` detects and handles node failures, and `duckraft.proxy.node.groups.maintenance` notifies the groups of
+drained nodes.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ from .. import interruption
 from ..consensus.coordination.groups import GroupRecords
 from ..consensus.coordination.moves import begun_move
 from ..errors import Error, OperationalError, ProgrammingError
-from ..parser.durations import milliseconds, shown
+from ..parser.durations import format_duration, milliseconds
 from ..retry import attempts, until
-from .clustered import cluster_of
+from .cluster_lookup import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
@@ -30,7 +30,7 @@ TIMEOUT_S = 60.0
 """This is the default timeout of a node operation."""
 RESTART_TIMEOUT_S = 600.0
 """This timeout applies to each node, which may have much to checkpoint and replay."""
-_LOOK_S, _GIVEN_S = 0.1, 5.0
+_POLL_S, _EVACUATION_POLL_S = 0.1, 5.0
 
 
 class Failover:
@@ -71,14 +71,14 @@ class Failover:
         except Error:
             if was_active:
                 # If the store cannot be reached, the node was not drained either.
-                with suppress(Error), interruption.undisturbed():
+                with suppress(Error), interruption.uninterruptible():
                     self.resume(node)
             raise
 
     def _drain(self, node: str, timeout_s: float) -> None:
         ends_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
-        for _ in attempts(ends_s - time.monotonic(), _LOOK_S):
+        for _ in attempts(ends_s - time.monotonic(), _POLL_S):
             if not (led := self._to_hand_over(node)):
                 return
         raise OperationalError(
@@ -118,14 +118,14 @@ class Failover:
         drained or that a group needs.
         """
         cluster, groups = cluster_of(self._gateway), self._gateway.groups
-        self._give_away(node, timeout_s)
+        self._evacuate(node, timeout_s)
         member = next((one for one in cluster.nodes() if one.name == node), None)
         if groups is not None and member is not None:
             # This comes first, since the node may be needed for the quorum that removes it.
             _leave(groups, member)
         cluster.remove(node, timeout_s)
 
-    def _give_away(self, node: str, timeout_s: float) -> None:
+    def _evacuate(self, node: str, timeout_s: float) -> None:
         """If balancing is on, drain a node and wait while the balancer can move its groups elsewhere."""
         cluster = cluster_of(self._gateway)
         records = GroupRecords(cluster.store)
@@ -137,13 +137,13 @@ class Failover:
                 (one.state for one in cluster.nodes() if one.name == node and one.is_present and is_on), None
             )
 
-        if state() == "active" and all(self._can_be_taken(node)):
+        if state() == "active" and all(self._movable_groups(node)):
             self.drain(node, timeout_s=timeout_s)
             until(lambda: state() != "active", timeout_s)  # The local view may lag.
-        while state() == "draining" and any(self._can_be_taken(node)):
-            until(lambda: all(node not in one.nodes for one in records.read().groups), _GIVEN_S)
+        while state() == "draining" and any(self._movable_groups(node)):
+            until(lambda: all(node not in one.nodes for one in records.read().groups), _EVACUATION_POLL_S)
 
-    def _can_be_taken(self, node: str) -> list[bool]:
+    def _movable_groups(self, node: str) -> list[bool]:
         """Return, for each group on a node, whether the balancer will move it off that node."""
         from ..sharding.rebalancing.rules import frees  # Imported lazily: no other command parses statements.
         from .measurements.survey import survey
@@ -167,7 +167,7 @@ def _leave(groups: Groups, node: NodeState) -> None:
     states = [one for one in groups.states() if node.name in one.nodes]
     if node.is_present:
         for state in states:
-            _check_does_without(state, node.name)
+            _check_dispensable(state, node.name)
         if node.state != "draining":
             return  # The cluster will reject the removal.
     for state in states:
@@ -175,7 +175,7 @@ def _leave(groups: Groups, node: NodeState) -> None:
             groups.release(state.name, [node.name])
 
 
-def _check_does_without(group: GroupState, node: str) -> None:
+def _check_dispensable(group: GroupState, node: str) -> None:
     """Raise OperationalError (55006) unless another node is known to have the group's data."""
     if group.primary is None:
         raise OperationalError(
@@ -198,7 +198,7 @@ def _strategy(text: str) -> str:
         return word
     if word == "delayed" and rest:
         delay_ms = milliseconds(rest, "recovery")
-        return f"delayed {shown(delay_ms)}" if delay_ms else "immediate"
+        return f"delayed {format_duration(delay_ms)}" if delay_ms else "immediate"
     raise ProgrammingError(
         f'unrecognized recovery strategy "{text}"',
         sqlstate="22023",

@@ -105,7 +105,7 @@ class Grammar:
 
 
 _DEPTHS = {"(": 1, "[": 1, "{": 1, ")": -1, "]": -1, "}": -1}
-_BEHIND = {"=": "value", "WHEN": "expression"}
+_ARGUMENT_KIND_AFTER = {"=": "value", "WHEN": "expression"}
 """This maps a token to the kind of argument that follows it."""
 
 
@@ -124,8 +124,10 @@ def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], lis
             nodes = []
         else:
             before = nodes[-1].text if nodes and isinstance(nodes[-1], _Word) else ""
-            is_argument = before in _BEHIND and token.islower()
-            nodes.append(_Argument(token, _BEHIND[before]) if is_argument else _node(token, before))
+            is_argument = before in _ARGUMENT_KIND_AFTER and token.islower()
+            nodes.append(
+                _Argument(token, _ARGUMENT_KIND_AFTER[before]) if is_argument else _node(token, before)
+            )
     rest = tokens[1:]
     return ((_Choice((*options, tuple(nodes))),) if options else tuple(nodes)), rest
 
@@ -285,10 +287,10 @@ def _next(nodes: Sequence[_Node], lexemes: list[Lexeme], at: int) -> tuple[int |
             option = next((one for one in node.options if not one or _begins(one[0], lexemes[at])), None)
             if option is None:
                 return None, set()
-            behind, inner = _next(option, lexemes, at)
-            if behind is None:
+            after, inner = _next(option, lexemes, at)
+            if after is None:
                 return None, inner
-            at, words = behind, words | inner
+            at, words = after, words | inner
             continue
         if at == len(lexemes):
             return None, words | (

@@ -8,7 +8,7 @@ from typing import Literal
 from ..gateway.services.server import Listener, Pool
 from ..lazy import dataclass
 from ..monitoring.slow_queries import SlowQuery
-from .alerting import Alerting
+from .alerts import Alerting
 from .system_tables.registry import LISTS
 from .system_tables.statements import statement_row
 
@@ -67,8 +67,8 @@ class Monitoring(Alerting):
 
     def statements(self, window: Literal["minute", "hour", "day"] | None = None) -> list[StatementInfo]:
         """Return statement statistics by descending total time, optionally for the last minute, hour or day only."""
-        figures = self._gateway.monitor.statements(window or "")
-        rows = [StatementInfo(*statement_row(one)) for one in figures]
+        stats = self._gateway.monitor.statements(window or "")
+        rows = [StatementInfo(*statement_row(one)) for one in stats]
         return sorted(rows, key=lambda one: one.total_ms, reverse=True)
 
     def reset_statements(self) -> None:

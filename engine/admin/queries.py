@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..lazy import dataclass
 from ..types import Parameters
-from .hosts import Open, execute_alone
+from .session_interface import SessionFactory, execute_alone
 
 if TYPE_CHECKING:
     from ..gateway.results.result import Result
@@ -30,7 +30,7 @@ class Route:
 class Queries:
     """This API runs each statement in a new session from `open_session`."""
 
-    def __init__(self, open_session: Open) -> None:
+    def __init__(self, open_session: SessionFactory) -> None:
         self._open = open_session
 
     def run(self, sql: str, parameters: Parameters = None) -> Result:

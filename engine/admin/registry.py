@@ -25,13 +25,13 @@ from .commands import (
     backups,
     cluster,
     databases,
-    elsewhere,
     kill,
     monitoring,
     resharding,
     server,
     shards,
     show,
+    sql_help,
     standby,
     subscriptions,
     tables,
@@ -91,7 +91,7 @@ COMMANDS: tuple[Command, ...] = (
     *subscriptions.COMMANDS,
     *alerts.COMMANDS,
     *access.COMMANDS,
-    *elsewhere.COMMANDS,
+    *sql_help.COMMANDS,
 )
 """HELP lists the commands in this order."""
 
@@ -150,7 +150,7 @@ def continuations(lexemes: Sequence[Lexeme]) -> list[str]:
 
 def system_tables() -> list[str]:
     """Return the schema-qualified names of the system tables."""
-    return [f"duckraft.{name}" for name in show.RIGHTS]
+    return [f"duckraft.{name}" for name in show.REQUIRED_PRIVILEGES]
 
 
 def incomplete(sql: str) -> ProgrammingError:

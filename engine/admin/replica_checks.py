@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from ..consensus.coordination.groups import node_of_member
 from ..errors import Error, InternalError, OperationalError
-from ..gateway.services.group_queries import answers_of
+from ..gateway.services.group_queries import query_groups
 from ..lazy import dataclass
 from ..storage.checksum import Checksum, TablePart
 from ..types import Row, quote_identifier
@@ -50,10 +50,10 @@ class Difference:
     @classmethod
     def read(cls, text: str) -> Difference:
         """Parse the text form in which a group reports a difference."""
-        told = _DIFFERENCE.fullmatch(text)
-        if told is None:
+        matched = _DIFFERENCE.fullmatch(text)
+        if matched is None:
             raise InternalError(f"could not parse a replica difference reported by a group: {text}")
-        quoted, plain, table, shard, *sums = told.groups()
+        quoted, plain, table, shard, *sums = matched.groups()
         schema = plain if quoted is None else quoted.replace('""', '"')
         found, expected = (
             None if rows is None else Checksum(int(rows), int(value, 16))
@@ -111,11 +111,11 @@ def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
     """Check the replicas of all groups. Raises errors.Error, which names the group that failed."""
     states = groups.states()
     led = [state.name for state in states if state.primary is not None]
-    answers = answers_of(groups, led, "CHECK REPLICAS", timeout_s)
-    return [check for state in states for check in _of_group(state, answers.get(state.name))]
+    answers = query_groups(groups, led, "CHECK REPLICAS", timeout_s)
+    return [check for state in states for check in _group_checks(state, answers.get(state.name))]
 
 
-def _of_group(state: GroupState, answer: Sequence[Row] | Error | None) -> list[ReplicaCheck]:
+def _group_checks(state: GroupState, answer: Sequence[Row] | Error | None) -> list[ReplicaCheck]:
     """Convert a group's answer to CHECK REPLICAS into results. `answer` is None if the group has no primary."""
     if answer is None:
         return [ReplicaCheck(node, 0, 0, 0, None, state.name) for node in sorted(state.nodes)]

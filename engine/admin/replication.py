@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING
 
 from ..consensus.coordination.groups import GroupRecords, no_such_group, node_of_member
 from ..errors import OperationalError, ProgrammingError
-from ..gateway.services.group_queries import answer_of
+from ..gateway.services.group_queries import query_group
 from ..gateway.services.groups import tables_in
 from ..retry import attempts
 from ..settings import CLUSTER_SETTINGS
 from ..types import Parameters, quote_identifier
-from .clustered import cluster_of
+from .cluster_lookup import cluster_of
 from .replica_checks import Difference, ReplicaCheck, check_database, check_groups
 from .sharding import Name, quoted_name
 
@@ -33,7 +33,7 @@ TIMEOUT_S = 3600.0
 GROUP_TIMEOUT_S = 60.0
 """The nodes of a new group may take this long to start."""
 _GROUP_NAME_MAX = 63
-_LOOK_S = 0.05
+_POLL_S = 0.05
 
 
 class Replication:
@@ -90,13 +90,13 @@ class Replication:
                 sqlstate="55000",
                 hint=f"Run DRAIN NODE {node} first, and RESUME NODE afterward.",
             )
-        members = answer_of(
+        members = query_group(
             groups, state.name, "SELECT node FROM duckraft.nodes WHERE status <> 'down'", timeout_s
         )
         member = next((name for (name,) in members if node_of_member(name) == node), None)
         if member is None:
             raise _not_in_group(node, state.name)
-        answer_of(groups, state.name, f"REPAIR REPLICA {quote_identifier(member)}", timeout_s)
+        query_group(groups, state.name, f"REPAIR REPLICA {quote_identifier(member)}", timeout_s)
 
     def groups(self) -> list[GroupState]:
         """Return the replication groups and their live nodes, sorted by name."""
@@ -119,7 +119,7 @@ class Replication:
             )
         _check_nodes(nodes, {node.name: node.is_present for node in cluster.nodes()})
         GroupRecords(cluster.store).create(name, nodes)
-        return _complete(groups, name, nodes, timeout_s)
+        return _wait_for_group(groups, name, nodes, timeout_s)
 
     def place_group(self, name: str, nodes: Sequence[str], *, timeout_s: float = TIMEOUT_S) -> GroupState:
         """Move a group to the given nodes. New nodes get a copy before any old node leaves.
@@ -145,24 +145,26 @@ class Replication:
         records.place(name, list(dict.fromkeys([*group.nodes, *nodes])))
         # A node that is already recorded may still lack a copy, if an earlier attempt was interrupted.
         awaited = [node for node in nodes if node not in group.nodes or (leaving and node in there)]
-        _complete(groups, name, awaited, timeout_s)
+        _wait_for_group(groups, name, awaited, timeout_s)
         groups.release(name, leaving)
         records.place(name, nodes)
-        return _complete(groups, name, (), timeout_s)
+        return _wait_for_group(groups, name, (), timeout_s)
 
     def join_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
         """Add a node to a group, unless it is already a member. Raises like `place_group`."""
-        return self.place_group(name, list(dict.fromkeys([*self._keepers(name), node])), timeout_s=timeout_s)
+        return self.place_group(
+            name, list(dict.fromkeys([*self._group_members(name), node])), timeout_s=timeout_s
+        )
 
     def leave_group(self, name: str, node: str, *, timeout_s: float = TIMEOUT_S) -> GroupState:
         """Remove a node from a group. Raises like `place_group`, and 42704 if the node is not a member."""
         if node not in self._state_of(name).nodes:
             raise _not_in_group(node, name)
         return self.place_group(
-            name, [one for one in self._keepers(name) if one != node], timeout_s=timeout_s
+            name, [one for one in self._group_members(name) if one != node], timeout_s=timeout_s
         )
 
-    def _keepers(self, name: str) -> list[str]:
+    def _group_members(self, name: str) -> list[str]:
         """Return the nodes of a group that still belong to the cluster."""
         members = {node.name for node in cluster_of(self._gateway).nodes()}
         return [node for node in self._state_of(name).nodes if node in members]
@@ -196,9 +198,9 @@ class Replication:
         return self._gateway.groups
 
 
-def _complete(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float) -> GroupState:
+def _wait_for_group(groups: Groups, name: str, nodes: Sequence[str], timeout_s: float) -> GroupState:
     """Wait until a group has a primary and `nodes` are up, and return its state. Raises OperationalError (57P03)."""
-    for _ in attempts(timeout_s, _LOOK_S):
+    for _ in attempts(timeout_s, _POLL_S):
         state = next((one for one in groups.states() if one.name.lower() == name.lower()), None)
         missing = nodes if state is None else [node for node in nodes if node not in state.present]
         if state is not None and state.primary is not None and not missing:

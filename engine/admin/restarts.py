@@ -13,12 +13,12 @@ from contextlib import closing, contextmanager
 from functools import partial
 from typing import TYPE_CHECKING
 
-from ..consensus.coordination.lease_keeper import KeptLease
+from ..consensus.coordination.lease_keeper import RenewedLease
 from ..consensus.coordination.store import Put, Transaction, absent
 from ..errors import Error, OperationalError
 from ..gateway.services.sessions import Client
 from ..retry import attempts
-from .clustered import cluster_of
+from .cluster_lookup import cluster_of
 
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
@@ -30,7 +30,7 @@ _READ = "SELECT count(*) FROM system.main.range(1)"
 _READY_S = 15.0
 """Replicas may take this long to answer before the first restart."""
 _CONNECT_S = 2.0
-_LOOK_S = 0.2
+_POLL_S = 0.2
 
 
 def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: float) -> list[str]:
@@ -44,7 +44,7 @@ def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: floa
         [node.name for node in cluster.nodes()] if names is None else names,
         key=lambda name: (name == cluster.node, name in primaries),
     )
-    with _alone(gateway):
+    with _restart_lock(gateway):
         _wait_for_replicas(gateway, min(_READY_S, timeout_s), ())
         for done, name in enumerate(order, 1):
             cluster.restart(name, timeout_s)
@@ -54,9 +54,9 @@ def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: floa
 
 
 @contextmanager
-def _alone(gateway: Gateway) -> Iterator[None]:
+def _restart_lock(gateway: Gateway) -> Iterator[None]:
     store = cluster_of(gateway).store
-    with KeptLease(store, _LEASE_S) as lease:
+    with RenewedLease(store, _LEASE_S) as lease:
         if not store.commit(Transaction((absent(_KEY),), (Put(_KEY, b"", lease.id),))).succeeded:
             raise OperationalError(
                 "another restart is in progress",
@@ -83,7 +83,7 @@ def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[s
             for node in group.nodes
         }
     for name, open_reader in readers.items():
-        for _ in attempts(ends_at - time.monotonic(), _LOOK_S):
+        for _ in attempts(ends_at - time.monotonic(), _POLL_S):
             if (failed := _read(open_reader)) is None:
                 break
             error = failed

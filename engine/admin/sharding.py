@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from ..catalog.model import GroupedTable, Table
+from ..catalog.model import DistributedTable, Table
 from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
@@ -19,7 +19,13 @@ from ..parser.names import name_at
 from ..sharding.values import name_list
 from ..types import Column, Parameters, Row, quote_identifier
 from .strategies import Strategy
-from .system_tables.grouped import groups_of, holds, places_of, shard_rows_over_groups, table_rows_over_groups
+from .system_tables.distributed import (
+    distributed_shard_rows,
+    distributed_table_rows,
+    group_labels,
+    groups_of,
+    holds,
+)
 from .system_tables.shards import shard_rows, table_rows
 
 Name = str | tuple[str, ...]
@@ -151,7 +157,7 @@ class Sharding:
     ) -> Placement:
         """Evaluate SQL expressions as a shard key, and return its shard like `shard_for`."""
         found = self._find(name)
-        table = found.table if isinstance(found, GroupedTable) else found
+        table = found.table if isinstance(found, DistributedTable) else found
         kinds = [column.type for column in table.strategy.key]
         if table.is_reference:
             return self._placement(found, 0)
@@ -168,7 +174,7 @@ class Sharding:
         values = self._execute(f"SELECT {asked}", parameters).fetchall()[0] if kinds else ()
         return self._placement(found, table.strategy.shard_of(values))
 
-    def _find(self, name: Name) -> Table | GroupedTable:
+    def _find(self, name: Name) -> Table | DistributedTable:
         parts = _parts(name)
         found = self._gateway.find_table(parts) or self._gateway.find_grouped(parts)
         if found is None:
@@ -179,16 +185,16 @@ class Sharding:
             )
         return found
 
-    def _all(self) -> list[Table | GroupedTable]:
+    def _all(self) -> list[Table | DistributedTable]:
         catalog = self._gateway.catalog
         return [catalog.grouped.get(table.key, table) for table in catalog.listed_tables()]
 
-    def _described(self, tables: Sequence[Table | GroupedTable]) -> list[TableInfo]:
+    def _described(self, tables: Sequence[Table | DistributedTable]) -> list[TableInfo]:
         shards = self._shard_rows(tables)
         found: list[TableInfo] = []
         for one in tables:
-            if isinstance(one, GroupedTable):
-                table, (row,) = one.table, table_rows_over_groups(self._gateway, [one], shards)
+            if isinstance(one, DistributedTable):
+                table, (row,) = one.table, distributed_table_rows(self._gateway, [one], shards)
             else:
                 table, (row,) = one, table_rows(self._gateway, [one], shards)
             _, _, strategy, _, count, clause, _, together, _, _, rows = row
@@ -213,17 +219,17 @@ class Sharding:
             )
         return found
 
-    def _shard_rows(self, tables: Sequence[Table | GroupedTable]) -> list[Row]:
+    def _shard_rows(self, tables: Sequence[Table | DistributedTable]) -> list[Row]:
         """Return the rows of `duckraft.shards` for these tables."""
         here = [one for one in tables if isinstance(one, Table)]
-        with self._gateway.asking() as connection:
+        with self._gateway.internal_connection() as connection:
             rows = shard_rows(self._gateway, connection, here)
-        return rows + shard_rows_over_groups(
-            self._gateway, [one for one in tables if isinstance(one, GroupedTable)]
+        return rows + distributed_shard_rows(
+            self._gateway, [one for one in tables if isinstance(one, DistributedTable)]
         )
 
-    def _placement(self, one: Table | GroupedTable, number: int) -> Placement:
-        if isinstance(one, GroupedTable):
+    def _placement(self, one: Table | DistributedTable, number: int) -> Placement:
+        if isinstance(one, DistributedTable):
             return _in_group(self._gateway, one, one.groups[number])
         home = self._gateway.catalog.shard(one.placements[number])
         return Placement(
@@ -237,14 +243,14 @@ class Sharding:
         )
 
 
-def _in_group(gateway: Gateway, one: GroupedTable, group: str) -> Placement:
+def _in_group(gateway: Gateway, one: DistributedTable, group: str) -> Placement:
     """Return the placement of a distributed table's shard in a group."""
     return Placement(
         one.table.schema,
         one.table.name,
         groups_of(one).index(group),
         holds(one, group),
-        places_of(gateway).get(group, group),
+        group_labels(gateway).get(group, group),
         None,
         None,
     )

@@ -12,7 +12,7 @@ from ..errors import OperationalError, ProgrammingError, QueryCanceledError
 from ..gateway.services.subscriptions import SubscriptionStatus, VerifiedTable
 from ..retry import attempts
 from ..types import quote_identifier, quote_string
-from .hosts import Open, execute_alone
+from .session_interface import SessionFactory, execute_alone
 
 _POLL_S = 0.05
 
@@ -20,7 +20,7 @@ _POLL_S = 0.05
 class Subscriptions:
     """This thread-safe API runs each subscription statement in a new session from `open_session`."""
 
-    def __init__(self, open_session: Open) -> None:
+    def __init__(self, open_session: SessionFactory) -> None:
         self._open = open_session
 
     def create(

@@ -9,7 +9,7 @@ from ..gateway.gateway import Gateway
 from ..parser.isolation import Isolation
 from ..types import Parameters
 from .activity import Activity
-from .hosts import Open, OpenSession
+from .session_interface import OpenSession, SessionFactory
 
 if TYPE_CHECKING:
     from ..gateway.results.result import Result
@@ -69,7 +69,7 @@ class OpenTransaction:
 class Transactions(Activity):
     """This API manages transactions, each of which it begins in a new session from `open_session`."""
 
-    def __init__(self, gateway: Gateway, open_session: Open) -> None:
+    def __init__(self, gateway: Gateway, open_session: SessionFactory) -> None:
         super().__init__(gateway)
         self._open = open_session
 

@@ -8,18 +8,18 @@ recovery does the rest when the directory is opened.
   embedded database timestamps its WAL and catalogs with one clock and merges them (`gateway/services/merged_logs.py`),
   which costs each commit one clock read.
 - `relay.py` writes a segment every second to a spool on the local disk and uploads it from there, with one thread for
-  each step (`shipping.py`). Logs wait only for the spool, because the Raft log is held in memory and cannot wait for a
+  each step (`shipper.py`). Logs wait only for the spool, because the Raft log is held in memory and cannot wait for a
   remote store. Only committed records are sent, so an old and a new primary may overlap without fencing. Replicas spool
   whatever fails to reach the archive, since one of them may become the primary.
 - `base_backups.py` copies the shards one at a time, each after a checkpoint, and the log makes the copies consistent. A
-  busy shard is quiesced for its checkpoint (`transactions/lull.py`).
+  busy shard is quiesced for its checkpoint (`transactions/quiesce.py`).
 - `forks.py` compares the end of the archive with the database's own log at startup. A database that was reverted to an
   earlier state starts a new timeline.
-- `replaying.py` and `restoring.py` produce the directory of an embedded database, from which a cluster can be
-  initialized (`replication/founding.py`).
-- `clusters.py`: each replication group archives next to the metadata group (`proxy/node/archiving.py`), and a restore
-  takes all groups to the same time. Because clocks differ, sessions between nodes carry the latest known time
-  (`proxy/node/carried_time.py`), so no commit is timestamped before its causes.
+- `replay.py` and `point_in_time.py` produce the directory of an embedded database, from which a cluster can be
+  initialized (`replication/bootstrap.py`).
+- `clusters.py`: each replication group archives next to the metadata group (`proxy/node/archive_coordinator.py`), and a
+  restore takes all groups to the same time. Because clocks differ, sessions between nodes carry the latest known time
+  (`proxy/node/clock_propagation.py`), so no commit is timestamped before its causes.
 - `RESTORE TABLE` and `VERIFY BACKUP` restore into the scratch directory (`scratch_database.py`).
 
 Start with `archiver.py`.

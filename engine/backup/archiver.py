@@ -5,7 +5,7 @@ A base backup is due if there is none, if the last one is old, or if the archive
 Failures are reported by `status` and retried, and never delay a commit. A copy of a data directory does not write to
 the original's archive, and a database that was rewound starts a new timeline.
 
-`shipping.py` ships the WAL, `base_backups.py` copies the files, and `admin` handles statements and privileges.
+`shipper.py` ships the WAL, `base_backups.py` copies the files, and `admin` handles statements and privileges.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from pathlib import Path
 from typing import Any, cast
 
 from .. import interruption
-from ..catalog.archiving import ArchiveSettings
+from ..catalog.archive_settings import ArchiveSettings
 from ..errors import Error, InterfaceError, LockTimeoutError, NotSupportedError, OperationalError, invariant
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from ..gateway.connections.table_locks import DdlScope
 from ..gateway.gateway import Gateway
 from ..gateway.services.merged_logs import MergedLogs
@@ -41,15 +41,15 @@ from ..threads import start_thread
 from ..transactions.transactions import DDL_WAIT_S
 from .base_backups import Backup
 from .companions import Companions
+from .error_tracker import ErrorTracker, log
 from .relay import Relay
-from .shipping import Shipper
+from .shipper import Shipper
 from .sources import JournalSource, Source
-from .troubles import Troubles, log
 
-LOOK_S = 2.0
+POLL_S = 2.0
 CLOSE_S = 5.0
 """A closing database waits this long for the object store."""
-_GIVING_UP_S = 1.0
+_STOP_WAIT_S = 1.0
 """It then waits this long for a base backup to stop. A backup that hangs on the store no longer uses the database."""
 _PAUSE_MAX_S = 300.0
 """This is the maximum backoff between base backup attempts, each of which writes checkpoints."""
@@ -90,7 +90,7 @@ class _Run:
     timeline: Callable[[], Timeline]
     source: Source
     shipper: Shipper
-    troubles: Troubles
+    troubles: ErrorTracker
     ended: threading.Event
 
     @property
@@ -107,14 +107,14 @@ class Archiver:
     """
 
     def __init__(self, gateway: Gateway) -> None:
-        stays_here(self)
+        guard_against_fork(self)
         self.chores: list[Callable[[Timeline], None]] = []
         self._gateway = gateway
         self._run: _Run | None = None
         self._failure = ""
         """This explains why archiving is not running although it is configured."""
         self._is_closed = False
-        self._keeper: threading.Thread | None = None
+        self._thread: threading.Thread | None = None
         self._lock = threading.RLock()
         self._backing_up = CancellableLock()
         # The lookup is deferred, because a forked child replaces `close`.
@@ -168,7 +168,7 @@ class Archiver:
             with transactions.defining(lambda: DdlScope(is_global=True)), gateway.write_lock:
                 settings = replace(gateway.catalog.archive, capture=changed(gateway.catalog.archive.capture))
                 gateway.catalogs.publish(replace(gateway.catalog.next_version(), archive=settings))
-        interruption.go_on()
+        interruption.allow_cancel()
 
     def flush_groups(self) -> None:
         """Flush the replication groups' archives, after they adopt the settings. This runs on the primary."""
@@ -202,28 +202,28 @@ class Archiver:
 
     def flush(self, timeout_s: float = 60.0) -> Segment:
         """Wait on the primary until all commits acknowledged so far are archived. Raises errors.Error."""
-        return self._sending().shipper.flush(timeout_s)
+        return self._active_run().shipper.flush(timeout_s)
 
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
         """Take a base backup on the primary. With `is_whole`, it reuses no earlier pieces. Raises errors.Error."""
-        run = self._sending()
+        run = self._active_run()
         with suppress(Error):  # The backup itself reports the error.
             run.shipper.flush(CLOSE_S)
-        self._leave_foreign(run)
+        self._fork_if_diverged(run)
         with self._backing_up:
-            base = self._back_up(self._sending(), is_whole=is_whole)
+            base = self._back_up(self._active_run(), is_whole=is_whole)
         self._gateway.shared(Companions).back_up(is_whole=is_whole)
         return base
 
     def at_rest(self) -> AbstractContextManager[int]:
         """Pause an embedded database's commits, and yield the visible log position. This needs the write lock."""
-        source = self._sending().source
+        source = self._active_run().source
         invariant(isinstance(source, MergedLogs), "a cluster has marks for this")
         return cast("MergedLogs", source).at_rest()
 
     def status(self) -> Status:
         """Return the archive's status, including its companions, without contacting the store."""
-        return self._gateway.shared(Companions).with_theirs(self.own_status())
+        return self._gateway.shared(Companions).combined_status(self.own_status())
 
     def own_status(self) -> Status:
         """Return the archive's status for this database alone."""
@@ -250,8 +250,8 @@ class Archiver:
         with self._lock:
             self._is_closed = True
             self._end(CLOSE_S)
-        if self._keeper is not None:
-            self._keeper.join(_GIVING_UP_S)
+        if self._thread is not None:
+            self._thread.join(_STOP_WAIT_S)
 
     def _directory(self) -> Path:
         if self._gateway.directory is None:
@@ -297,11 +297,11 @@ class Archiver:
             raise OperationalError(_COPY, sqlstate="55000")
         with suppress(Error):  # If the disk is full, the first segment claims the spool.
             spool.claim()
-        timeline, troubles = cache(partial(_timeline_of, settings)), Troubles()
+        timeline, troubles = cache(partial(_timeline_of, settings)), ErrorTracker()
         shipper = Shipper(source, spool, timeline, troubles)
         self._run = _Run(settings.timeline, timeline, source, shipper, troubles, threading.Event())
         atexit.register(self._at_exit)
-        self._keeper = start_thread(self._keep, self._run, name="duckraft-archive", daemon=True)
+        self._thread = start_thread(self._maintain, self._run, name="duckraft-archive", daemon=True)
 
     def _end(self, timeout_s: float) -> None:
         run, self._run = self._run, None
@@ -310,7 +310,7 @@ class Archiver:
             run.ended.set()
             run.shipper.close(timeout_s)
 
-    def _sending(self) -> _Run:
+    def _active_run(self) -> _Run:
         """Return the current run. Raises errors.Error unless this node is the one that archives."""
         run = self._run
         if run is None:
@@ -319,10 +319,10 @@ class Archiver:
             raise not_primary("archiving runs on another node")
         return run
 
-    def _keep(self, run: _Run) -> None:
+    def _maintain(self, run: _Run) -> None:
         """Run the background loop that checks the history, takes base backups and applies retention."""
-        pause_s, next_try_s, expired = LOOK_S, 0.0, None
-        while not run.ended.wait(LOOK_S):
+        pause_s, next_try_s, expired = POLL_S, 0.0, None
+        while not run.ended.wait(POLL_S):
             with run.troubles.noted("history"):
                 self._check_history(run)
             if not run.source.sends or run.relay.coverage is None or run.troubles.has("send"):
@@ -334,8 +334,8 @@ class Archiver:
             with self._backing_up, run.troubles.noted("base backup"):
                 if self._is_due(run):
                     self._back_up(run)
-            pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else LOOK_S
-            next_try_s = time.monotonic() + pause_s - LOOK_S
+            pause_s = min(2 * pause_s, _PAUSE_MAX_S) if run.troubles.has("base backup") else POLL_S
+            next_try_s = time.monotonic() + pause_s - POLL_S
             retention_s = self._gateway.catalog.archive.retention_s
             state = run.relay.base, retention_s, time.monotonic() // _EXPIRY_S
             if state != expired and run.source.sends:
@@ -344,7 +344,7 @@ class Archiver:
                     expire(run.timeline(), retention_s + behind_s, now_us())
                     expired = state
 
-    def _leave_foreign(self, run: _Run) -> None:
+    def _fork_if_diverged(self, run: _Run) -> None:
         """Start a new timeline if the archive has diverged from the database's history."""
         if run.relay.is_foreign and run.source.sends:
             with self._backing_up:
@@ -352,7 +352,7 @@ class Archiver:
                     self.configure(location=self._gateway.catalog.archive.location)
 
     def _check_history(self, run: _Run) -> None:
-        self._leave_foreign(run)
+        self._fork_if_diverged(run)
         if (lead_us := run.source.now_us() - now_us()) > CLOCK_LEAD_US:
             raise OperationalError(
                 f"commit timestamps are {lead_us // 1000000} s ahead of this machine's clock because a clock "
@@ -367,7 +367,7 @@ class Archiver:
         base, coverage = run.relay.base, run.relay.coverage
         if run.ended.is_set() or coverage is None:
             return False
-        if base is None or not coverage.goes_on_from(base.start):
+        if base is None or not coverage.is_contiguous_from(base.start):
             return True
         return now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
 

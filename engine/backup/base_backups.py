@@ -4,7 +4,7 @@ A shard file changes only at checkpoints. A backup therefore writes a checkpoint
 the file; commits continue. DuckDB does not move blocks, so pieces that the previous backup has are not uploaded again.
 
 A backup is recorded only when the archive has all its pieces and the WAL that makes them consistent. Fetched pieces are
-verified. `archiver.py` schedules backups, and `shipping.py` and `replaying.py` handle the WAL.
+verified. `archiver.py` schedules backups, and `shipper.py` and `replay.py` handle the WAL.
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ from ..storage.archive.timeline import BLOCKS, BaseBackup, Piece, ShardFile, Tim
 from ..storage.directory import CATALOG_NAME, SHARDS_NAME, file_error
 from ..transactions.store import ShardStore
 from ..version import __version__
-from .shipping import Shipper
+from .shipper import Shipper
 from .sources import Source
 
 PIECE_BYTES = 2 << 20
 _HEADER_BYTES = 3 * 4096
 """This header precedes the blocks of a DuckDB file. Every checkpoint changes it."""
-_AT_ONCE = 4
+_CONCURRENCY = 4
 """This many pieces are in flight at once, to hide the latency of a remote store."""
-PATIENCE_S = 20.0
+BUSY_TIMEOUT_S = 20.0
 """A backup waits this long for transactions and readers that block it."""
-LULL_S = 0.5
+QUIESCE_S = 0.5
 """New transactions are paused for at most this long so that a checkpoint can be written."""
-_BEFORE_LULL_S, _BETWEEN_LULLS_S = 0.3, 4.0
+_BEFORE_QUIESCE_S, _QUIESCE_INTERVAL_S = 0.3, 4.0
 _COPIES = 5
 """A file is copied up to this many times, since an urgent checkpoint, as for DROP MACRO, does not wait for a backup."""
 _AGAIN_S = 0.02
@@ -88,7 +88,7 @@ class Backup:
     def _take(self, directory: Path, *, is_whole: bool) -> BaseBackup:
         start = self._start()
         before = None if is_whole else self._timeline.newest_base()
-        self._known = {one.digest: one for one in self._timeline.pieces_there(before)} if before else {}
+        self._known = {one.digest: one for one in self._timeline.available_pieces(before)} if before else {}
         try:
             with self._gateway.write_lock:
                 data = (directory / CATALOG_NAME).read_bytes()
@@ -125,7 +125,7 @@ class Backup:
     def _has_log_from(self, position: int) -> bool:
         self._shipper.flush(_FLUSH_S)
         self._check()
-        return self._shipper.relay.coverage is not None and self._shipper.relay.coverage.goes_on_from(
+        return self._shipper.relay.coverage is not None and self._shipper.relay.coverage.is_contiguous_from(
             position
         )
 
@@ -142,15 +142,15 @@ class Backup:
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
         """Checkpoint a shard, and yield the position that its file stays at. A busy shard is quiesced first."""
-        next_lull_s = time.monotonic() + _BEFORE_LULL_S
-        with ExitStack() as lull:
+        next_quiesce_s = time.monotonic() + _BEFORE_QUIESCE_S
+        with ExitStack() as quiesce:
             for _ in self._tries():
-                if time.monotonic() > next_lull_s:
-                    lull.enter_context(self._gateway.transactions.lulls.holding(LULL_S))
-                    next_lull_s = time.monotonic() + _BETWEEN_LULLS_S
+                if time.monotonic() > next_quiesce_s:
+                    quiesce.enter_context(self._gateway.transactions.quiescer.quiesced(QUIESCE_S))
+                    next_quiesce_s = time.monotonic() + _QUIESCE_INTERVAL_S
                 with store.backing_up(partial(self._source.position_of, store)) as position:
                     if position is not None:
-                        lull.close()
+                        quiesce.close()
                         yield position
                         return
         raise _busy(
@@ -177,7 +177,7 @@ class Backup:
         return piece
 
     def _tries(self) -> Iterator[None]:
-        ends_at = time.monotonic() + PATIENCE_S
+        ends_at = time.monotonic() + BUSY_TIMEOUT_S
         while time.monotonic() < ends_at:
             self._check()
             yield
@@ -212,11 +212,11 @@ def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
 
 def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, None, None]:
     """Map `work` over items in threads, preserving order. Few items are in memory at once, and a cancel reaches all."""
-    with ThreadPoolExecutor(_AT_ONCE, "duckraft-archive-piece") as pool:
+    with ThreadPoolExecutor(_CONCURRENCY, "duckraft-archive-piece") as pool:
         under_way: deque[Future[_R]] = deque()
         for item in items:
             under_way.append(pool.submit(copy_context().run, work, item))
-            if len(under_way) >= _AT_ONCE:
+            if len(under_way) >= _CONCURRENCY:
                 yield under_way.popleft().result()
         while under_way:
             yield under_way.popleft().result()

@@ -1,10 +1,10 @@
 """This module restores a database, its cluster settings and all its groups to one point in time.
 
-No commit is timestamped before its causes (`duckraft.proxy.node.carried_time`), so the result is a state that a crash
-of all nodes could have left. A time is rejected if a group that has tables does not cover it. The cluster outline is
-written last.
+No commit is timestamped before its causes (`duckraft.proxy.node.clock_propagation`), so the result is a state that a
+crash of all nodes could have left. A time is rejected if a group that has tables does not cover it. The cluster outline
+is written last.
 
-`restoring.py` restores each database, and `consensus/coordination/outline.py` defines the directory layout.
+`point_in_time.py` restores each database, and `consensus/coordination/outline.py` defines the directory layout.
 """
 
 from __future__ import annotations
@@ -28,17 +28,17 @@ from ..gateway.services.groups import groups_used
 from ..lazy import dataclass
 from ..storage import duck
 from ..storage.archive.objects import Objects
-from ..storage.archive.timeline import BaseBackup, Timeline, shown
+from ..storage.archive.timeline import BaseBackup, Timeline, format_time
 from ..storage.directory import replace_file
 from ..tasks import complete
 from ..transactions.distributed.names import PREFIX, decider_of
 from ..transactions.distributed.steps import HOME
 from .outlines import archived_groups, group_location, outlines_from
-from .restoring import LATEST, Restored, Target, choose, new_directory, restore
+from .point_in_time import LATEST, Restored, Target, choose_base_backup, new_directory, restore
 from .scratch_database import ScratchPlace
 
 _NOT_THERE = ("22023", "58P01")
-"""`choose` raises these SQLSTATEs if an archive does not cover the target, or has no base backup."""
+"""`choose_base_backup` raises these SQLSTATEs if an archive does not cover the target, or has no base backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,7 +82,7 @@ class ClusterArchive:
         held_back_by = ""
         if target == LATEST:
             target, held_back_by = self._latest()
-        _, base = choose(self._timeline.objects, target, self._timeline.name)
+        _, base = choose_base_backup(self._timeline.objects, target, self._timeline.name)
         with new_directory(path):
             home = path / HOME_NAME if self._ids else path
             done = restore(self._timeline, base, home, target, threads=threads, memory_limit=memory_limit)
@@ -126,7 +126,7 @@ class ClusterArchive:
         for group in outlines_from(self._timeline, None)[0].groups:
             if group.id in self._ids:
                 try:
-                    ends[group.name] = _end_us(*choose(self._objects(group.id), LATEST))
+                    ends[group.name] = _end_us(*choose_base_backup(self._objects(group.id), LATEST))
                 except Error as error:
                     if (
                         error.sqlstate not in _NOT_THERE
@@ -134,7 +134,7 @@ class ClusterArchive:
                         raise
         if not ends:
             return LATEST, ""
-        own_us = _end_us(*choose(self._timeline.objects, LATEST, self._timeline.name))
+        own_us = _end_us(*choose_base_backup(self._timeline.objects, LATEST, self._timeline.name))
         first = min(ends, key=ends.__getitem__)
         return (Target(own_us), "") if own_us <= ends[first] else (Target(ends[first]), first)
 
@@ -151,7 +151,7 @@ class ClusterArchive:
             failures: list[Error] = []
             for group in dict.fromkeys(one for one in named if one.id in self._ids):
                 try:
-                    found[group] = choose(self._objects(group.id), Target(time_us))
+                    found[group] = choose_base_backup(self._objects(group.id), Target(time_us))
                     break
                 except Error as error:
                     if error.sqlstate not in _NOT_THERE:
@@ -160,7 +160,7 @@ class ClusterArchive:
             else:
                 if name in used:
                     raise DataError(
-                        f'the archive does not have the group "{name}" as of {shown(time_us)}',
+                        f'the archive does not have the group "{name}" as of {format_time(time_us)}',
                         sqlstate="22023",
                         detail=next((one.detail or one.message for one in failures), None),
                         hint="Choose a time that all groups cover. See `duckraft restore --list`.",
@@ -177,7 +177,7 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
     prepared: dict[str, list[str]] = {}
     decided: set[str] = set()
     for group, place in places.items():
-        with scratch.opened(place) as gateway, gateway.asking() as connection:
+        with scratch.opened(place) as gateway, gateway.internal_connection() as connection:
             prepared[group] = [one for one in gateway.transactions.prepared.names if one.startswith(PREFIX)]
             if group != HOME and gateway.catalog.table("main", "group_decisions") is not None:
                 rows = duck.rows(connection, "SELECT id FROM group_decisions WHERE is_committed")
@@ -187,7 +187,7 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
             for name in prepared[group]:
                 # Otherwise the user has yet to decide.
                 if name not in prepared.get(decider_of(name).lower(), ()):
-                    complete(transactions.preparing.end(name, lambda _: True, commits=name in decided))
+                    complete(transactions.preparer.end(name, lambda _: True, commits=name in decided))
 
 
 def _end_us(timeline: Timeline, base: BaseBackup) -> int:

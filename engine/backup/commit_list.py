@@ -21,14 +21,14 @@ from ..parser.timestamps import datetime_of
 from ..storage.archive.changes import Commit
 from ..storage.archive.timeline import Timeline
 from ..storage.operations import RUN_PREPARED, Operation, StoredParts
-from .browsing import changes_in
+from .log_scan import changes_in
 
 _Key = tuple[str, str]
-_Deed = tuple[str, _Key | None]
+_Action = tuple[str, _Key | None]
 """An action is a verb with the lowercase schema and name of its table."""
 
-_MOST_DEEDS = 8
-_OF_STATES = {TableState.CREATING: "CREATE TABLE", TableState.DROPPING: "DROP TABLE"}
+_MAX_ACTIONS = 8
+_VERB_BY_STATE = {TableState.CREATING: "CREATE TABLE", TableState.DROPPING: "DROP TABLE"}
 
 
 def last_commits(
@@ -49,18 +49,24 @@ def last_commits(
                 break
             if change.time_us < since_us:
                 continue
-            deeds = _of_commit(change) if isinstance(change, Commit) else _of_catalog(decode(change.data))
-            if deeds and (wanted is None or any(key == wanted for _, key in deeds)):
+            actions = (
+                _commit_actions(change)
+                if isinstance(change, Commit)
+                else _catalog_actions(decode(change.data))
+            )
+            if actions and (wanted is None or any(key == wanted for _, key in actions)):
                 transaction = change.transaction if isinstance(change, Commit) else None
                 found.append(
-                    CommitInfo(change.position, datetime_of(change.time_us), transaction, _told(deeds))
+                    CommitInfo(
+                        change.position, datetime_of(change.time_us), transaction, _format_actions(actions)
+                    )
                 )
     return list(found)
 
 
-def _of_commit(commit: Commit) -> list[_Deed]:
-    deeds = (_of_statement(sql) for _, operation in commit.operations() for sql in _summary(operation))
-    return [deed for deed in dict.fromkeys(deeds) if deed is not None]
+def _commit_actions(commit: Commit) -> list[_Action]:
+    actions = (_statement_action(sql) for _, operation in commit.operations() for sql in _summary(operation))
+    return [action for action in dict.fromkeys(actions) if action is not None]
 
 
 def _summary(operation: Operation) -> Sequence[str]:
@@ -70,7 +76,7 @@ def _summary(operation: Operation) -> Sequence[str]:
 
 
 @lru_cache(maxsize=1024)
-def _of_statement(sql: str) -> _Deed | None:
+def _statement_action(sql: str) -> _Action | None:
     """Return a statement's action, or None if it is internal or is better reported from the catalog."""
     words = [lexeme.upper for lexeme in significant(sql)[:2]]
     if words[:1] == ["WITH"]:
@@ -92,18 +98,18 @@ def _key(name: tuple[str, ...] | None) -> _Key | None:
     return schema, last.removesuffix(REPLACEMENT)
 
 
-def _of_catalog(catalog: Catalog) -> list[_Deed]:
+def _catalog_actions(catalog: Catalog) -> list[_Action]:
     """Return the DDL actions that a catalog shows. A table has a transitional state from its statement's first step."""
     return [
-        ("REPLACE TABLE" if REPLACEMENT in table.name else _OF_STATES[table.state], _key(table.key))
+        ("REPLACE TABLE" if REPLACEMENT in table.name else _VERB_BY_STATE[table.state], _key(table.key))
         for table in catalog.tables.values()
-        if table.state in _OF_STATES and (table.key[0], table.key[1] + REPLACEMENT) not in catalog.tables
+        if table.state in _VERB_BY_STATE and (table.key[0], table.key[1] + REPLACEMENT) not in catalog.tables
     ]
 
 
-def _told(deeds: list[_Deed]) -> str:
-    told = [
+def _format_actions(actions: list[_Action]) -> str:
+    texts = [
         verb if key is None else f"{verb} {key[1] if key[0] == 'main' else '.'.join(key)}"
-        for verb, key in deeds[:_MOST_DEEDS]
+        for verb, key in actions[:_MAX_ACTIONS]
     ]
-    return ", ".join(told) + (f" and {len(deeds) - _MOST_DEEDS} more" if deeds[_MOST_DEEDS:] else "")
+    return ", ".join(texts) + (f" and {len(actions) - _MAX_ACTIONS} more" if actions[_MAX_ACTIONS:] else "")

@@ -1,6 +1,6 @@
 """Companions are the additional archives that a complete restore needs, such as those of replication groups.
 
-`archiver.py` calls this interface, and `duckraft.proxy.node.archiving` implements it.
+`archiver.py` calls this interface, and `duckraft.proxy.node.archive_coordinator` implements it.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ class Companions(list[Companion]):
         """Return how far retention must be extended so that the latest time that all parts cover does not expire."""
         return (now_us - min([now_us, *(one.reached_us() for one in self)])) / 1e6
 
-    def with_theirs(self, own: Status) -> Status:
+    def combined_status(self, own: Status) -> Status:
         """Combine the database's status with its companions', so that the result reflects the worst part."""
         parts = {name: status for one in self for name, status in one.statuses(own).items()}
         all_ = [own, *parts.values()]

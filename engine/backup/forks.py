@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 
 from ..storage.archive.objects import unpack
-from ..storage.archive.records import Record, Stretch, decode
+from ..storage.archive.records import Record, WalRange, decode
 from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import Segment, Timeline
 
@@ -29,19 +29,19 @@ def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> M
     return marks
 
 
-def spooled(spool: Spool, theirs: Marks) -> Iterator[Stretch]:
+def spooled(spool: Spool, archived: Marks) -> Iterator[WalRange]:
     """Yield the spooled segments that overlap the positions of the archive's marks. Raises errors.Error."""
-    first, last = min(theirs, default=0), max(theirs, default=0)
+    first, last = min(archived, default=0), max(archived, default=0)
     for segment in spool.waiting:
         if segment.after < last and first <= segment.last:
             what = f'"{spool.path / segment.name}"'
             records = decode(unpack(spool.read(segment), what), what)
-            yield Stretch(segment.after, segment.last, segment.until_us, records)
+            yield WalRange(segment.after, segment.last, segment.until_us, records)
 
 
-def differs(theirs: Marks, own: Stretch) -> bool:
+def differs(archived: Marks, own: WalRange) -> bool:
     """Return whether a range of the local log lacks any of the archive's marks in that range. Raises errors.Error."""
-    due = {position: mark for position, mark in theirs.items() if own.after < position <= own.last}
+    due = {position: mark for position, mark in archived.items() if own.after < position <= own.last}
     return bool(due) and not due.items() <= _marks(own.records).items()
 
 

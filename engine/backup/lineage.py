@@ -11,7 +11,7 @@ from contextlib import suppress
 
 from ..errors import DataError, Error
 from ..storage.archive.timeline import BaseBackup, Timeline, timelines
-from .restoring import Target, choose
+from .point_in_time import Target, choose_base_backup
 
 _OTHER_KEY = "F0000"
 
@@ -29,12 +29,12 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
     """
     *earlier, current = own
     try:
-        return choose(current.objects, target, current.name)
+        return choose_base_backup(current.objects, target, current.name)
     except DataError:
         found = []
         for one in earlier:
             with suppress(DataError):
-                found.append(choose(one.objects, target, one.name))
+                found.append(choose_base_backup(one.objects, target, one.name))
         if not found:
             raise
     if found[1:]:

@@ -3,8 +3,8 @@
     <timeline>/cluster/<time>      the outline from that time on (`consensus/coordination/outline.py`)
     <timeline>/groups/<id>/        the archive of a group, laid out like any other
 
-All functions raise errors.Error as `Objects` does. `duckraft.proxy.node.archiving` detects changes and configures the
-groups' archiving.
+All functions raise errors.Error as `Objects` does. `duckraft.proxy.node.archive_coordinator` detects changes and
+configures the groups' archiving.
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ The database's log is released only when the spool or the archive has it. A segm
 archived, or when the database would otherwise run out of space, which leaves a gap. Nothing is sent to an archive whose
 history has diverged. `cut` never waits for the store.
 
-`shipping.py` runs the threads, and `archiver.py` takes a base backup after a gap.
+`shipper.py` runs the threads, and `archiver.py` takes a base backup after a gap.
 """
 
 from __future__ import annotations
@@ -21,14 +21,14 @@ from ..storage.archive.objects import pack
 from ..storage.archive.records import Encoder
 from ..storage.archive.spool import Spool
 from ..storage.archive.timeline import BaseBackup, Segment, Timeline
+from .error_tracker import log
 from .forks import differs, last_marks, spooled
 from .sources import Source
-from .troubles import log
 
 IDLE_S = 60.0
 """After this long without commits, an empty segment records that nothing has happened."""
 SEGMENT_BYTES = 16 << 20
-PATIENCE_S, PATIENCE_BYTES = 10.0, 128 << 20
+REPLICA_WAIT_S, REPLICA_WAIT_BYTES = 10.0, 128 << 20
 """A replica starts spooling when the unarchived log reaches this age or size."""
 
 FOREIGN = "the database was rewound to before the end of its archive, which needs a new timeline"
@@ -54,13 +54,13 @@ class Relay:
         self.last_cut = spool.newest or Segment(0, 0, 0)
         self._source = source
         self._clock_s = clock_s
-        self._looked_s = self._cut_s = self._whole_s = clock_s()
+        self._refreshed_s = self._cut_s = self._whole_s = clock_s()
         """These record when the store was last listed, a segment was last cut, and the archive was last complete."""
         self._times_s: dict[Segment, float] = {}
         """This records when each waiting segment was cut."""
         self._behind_s: float | None = None
         """A replica has been waiting since this time for the archive to advance."""
-        self._has_office = False
+        self._was_sender = False
         """This is true if `coverage` was refreshed after this node became the sender."""
         self._is_ended = False
         self._cutting = threading.Lock()
@@ -80,7 +80,7 @@ class Relay:
         """Write the committed records to the spool, unless they can be left to the primary."""
         with self._cutting:
             now_s = self._clock_s()
-            if self._is_ended or self._is_up_to_another(now_s):
+            if self._is_ended or self._can_defer_to_primary(now_s):
                 return
             even_empty = even_empty or (now_s - self._cut_s > IDLE_S and self._source.sends)
             stretch = self._source.stretch(self.last_cut.last)
@@ -90,10 +90,10 @@ class Relay:
                 if record[1] > until_us:
                     until_us = record[1]
                 if encoder.size_bytes >= SEGMENT_BYTES:
-                    self._keep(Segment(after, record[0], until_us), encoder.take(), self._cut_s)
+                    self._spool_segment(Segment(after, record[0], until_us), encoder.take(), self._cut_s)
                     after = record[0]
             if even_empty or not encoder.is_empty or after != stretch.after:
-                self._keep(
+                self._spool_segment(
                     Segment(after, stretch.last, max(until_us, stretch.until_us)), encoder.take(), now_s
                 )
                 self._source.release(stretch.last)
@@ -106,14 +106,20 @@ class Relay:
         if self.is_foreign:
             return
         # A store may charge for each request.
-        pause_s = IDLE_S if sends else PATIENCE_S if self._behind_s is None and self.base is not None else 0
-        if self.coverage is None or sends != self._has_office or self._clock_s() - self._looked_s >= pause_s:
-            self._look(timeline, sends=sends)
+        pause_s = (
+            IDLE_S if sends else REPLICA_WAIT_S if self._behind_s is None and self.base is not None else 0
+        )
+        if (
+            self.coverage is None
+            or sends != self._was_sender
+            or self._clock_s() - self._refreshed_s >= pause_s
+        ):
+            self._refresh_coverage(timeline, sends=sends)
         for segment in self.spool.waiting:
             coverage = self.coverage
             if coverage is None:
                 return
-            is_newest = coverage.tip is None or segment.goes_further_than(coverage.tip)
+            is_newest = coverage.tip is None or segment.ends_after(coverage.tip)
             if is_newest and not (sends or self.is_leaving):
                 return
             if is_newest or not coverage.has(segment.after, segment.last):
@@ -129,12 +135,12 @@ class Relay:
         with self._cutting:
             self._is_ended = True
 
-    def _is_up_to_another(self, now_s: float) -> bool:
+    def _can_defer_to_primary(self, now_s: float) -> bool:
         """Skip what is already archived, and return whether the rest can be left to the primary for now."""
         if (tip := self.tip) is not None and tip.last > self.last_cut.last:
             self.last_cut = Segment(tip.after, tip.last, max(tip.until_us, self.last_cut.until_us))
             self._source.release(tip.last)
-            self._behind_s, self._whole_s = None, max(self._whole_s, self._looked_s)
+            self._behind_s, self._whole_s = None, max(self._whole_s, self._refreshed_s)
         if self._source.sends or self.is_leaving:
             return False
         waiting_bytes = self._source.waiting_bytes(self.last_cut.last)
@@ -143,9 +149,9 @@ class Relay:
             return True
         if self._behind_s is None:
             self._behind_s = now_s
-        return now_s - self._behind_s < PATIENCE_S and waiting_bytes < PATIENCE_BYTES
+        return now_s - self._behind_s < REPLICA_WAIT_S and waiting_bytes < REPLICA_WAIT_BYTES
 
-    def _keep(self, segment: Segment, data: bytes, whole_s: float) -> None:
+    def _spool_segment(self, segment: Segment, data: bytes, whole_s: float) -> None:
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self._remove(waiting[0])
             log.warning(
@@ -166,12 +172,12 @@ class Relay:
     def _put(self, timeline: Timeline, segment: Segment) -> None:
         timeline.objects.put_packed(timeline.key(segment), self.spool.read(segment))
 
-    def _look(self, timeline: Timeline, *, sends: bool) -> None:
+    def _refresh_coverage(self, timeline: Timeline, *, sends: bool) -> None:
         """Refresh `coverage` from the archive: in full when this node's role changes, and otherwise incrementally."""
         now_s, ids, known = self._clock_s(), timeline.base_ids(), self.base
         base = known if known is not None and ids[-1:] == [known.id] else timeline.newest_base()
         is_emptied = known is not None and base is None
-        if self.coverage is None or self.coverage.tip is None or is_emptied or sends != self._has_office:
+        if self.coverage is None or self.coverage.tip is None or is_emptied or sends != self._was_sender:
             starts = [one.after for one in self.spool.waiting[:1]] + [base.start if base else 0]
             segments = timeline.segments(min(starts))
             if self.coverage is None and not self._is_own(timeline, segments):
@@ -180,10 +186,10 @@ class Relay:
         else:
             coverage = self.coverage.with_segments(timeline.newer_than(self.coverage.tip))
         if coverage.tip is not None:
-            self._source.pass_by(coverage.tip.until_us)
+            self._source.advance_to(coverage.tip.until_us)
         if self.base is known:  # Otherwise a base backup was taken meanwhile.
             self.base = base
-        self.coverage, self._has_office, self._looked_s = coverage, sends, now_s
+        self.coverage, self._was_sender, self._refreshed_s = coverage, sends, now_s
 
     def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
         """Return whether the archive is known to end with this database's log. A lagging node cannot know yet."""

@@ -21,7 +21,7 @@ from ..startup import open_gateway
 from ..storage import duck
 from ..storage.archive.timeline import BaseBackup, Timeline
 from ..storage.directory import file_error
-from .restoring import Restored, Target, restore
+from .point_in_time import Restored, Target, restore
 
 _LEAST_BYTES = 256 << 20
 _LIMITS = """
@@ -56,14 +56,14 @@ class ScratchPlace:
             path or self.path, None, partial(open_instance, self.threads, self.memory_limit)
         )
         try:
-            go_on_unless_cancelled()
+            recheck_cancel()
             yield gateway
         finally:
-            with interruption.undisturbed():
+            with interruption.uninterruptible():
                 gateway.close()
 
 
-def go_on_unless_cancelled() -> None:
+def recheck_cancel() -> None:
     """Raise QueryCanceledError if the statement was canceled, and otherwise make it cancelable again.
 
     An earlier step may have swallowed the cancel, or saved a catalog, although the statement itself has committed
@@ -71,13 +71,13 @@ def go_on_unless_cancelled() -> None:
     """
     if (error := interruption.notice()) is not None:
         raise error
-    interruption.go_on()
+    interruption.allow_cancel()
 
 
 @contextmanager
 def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
     """Provide a temporary folder in a running database's scratch directory. Raises errors.Error."""
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         ((threads, memory_bytes),) = duck.rows(connection, _LIMITS)
     folder = gateway.scratch.path / f"restore-{uuid.uuid4().hex}"
     try:

@@ -17,9 +17,9 @@ from ..storage.archive.timeline import BaseBackup, Timeline
 from .archiver import Archiver
 from .commit_list import last_commits
 from .lineage import own_timelines
-from .restoring import Target
-from .tables.bringing_back import OwnSession, restore_table
-from .verifying import verify
+from .point_in_time import Target
+from .tables.table_restore import OwnSession, restore_table
+from .verification import verify
 
 
 class BackupService:

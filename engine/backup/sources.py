@@ -16,7 +16,7 @@ from ..consensus.raft.messages import Entry, EntryKind
 from ..errors import OperationalError
 from ..replication import records
 from ..replication.journal import Journal
-from ..storage.archive.records import Kind, Record, Stretch
+from ..storage.archive.records import Kind, Record, WalRange
 from ..transactions.store import ShardStore
 
 _CONFIRM_S = 1.0
@@ -36,13 +36,13 @@ class Source(Protocol):
     def beginning(self) -> int:
         """Return the position after which a timeline created now would begin."""
 
-    def pass_by(self, time_us: int) -> None:
+    def advance_to(self, time_us: int) -> None:
         """Advance the clock, so that all future records have later timestamps than `time_us`."""
 
     def waiting_bytes(self, after: int) -> int:
         """Return the size of the log after a position that is held in memory until another node archives it."""
 
-    def stretch(self, after: int) -> Stretch:
+    def stretch(self, after: int) -> WalRange:
         """Return the records after a position, or after a later one if some are lost. Raises errors.Error."""
 
     def release(self, position: int) -> None:
@@ -80,13 +80,13 @@ class JournalSource:
     def beginning(self) -> int:
         return self.start()
 
-    def pass_by(self, time_us: int) -> None:
-        self._journal.clock.pass_by(time_us)
+    def advance_to(self, time_us: int) -> None:
+        self._journal.clock.advance_to(time_us)
 
     def waiting_bytes(self, after: int) -> int:
         return self._journal.bytes_after(after)
 
-    def stretch(self, after: int) -> Stretch:
+    def stretch(self, after: int) -> WalRange:
         journal, confirmed = self._journal, None
         with journal.appending:  # Under this lock, all records with earlier timestamps are in the log.
             time_us = self.now_us()
@@ -102,7 +102,7 @@ class JournalSource:
             until_us = min(until_us, next_us - 1)
         entries = [entry for entry in entries if after < entry.index <= committed]
         last = next((entry.index for entry in reversed(entries) if _ends_record(entry)), after)
-        return Stretch(after, last, until_us, _records(entries))
+        return WalRange(after, last, until_us, _records(entries))
 
     def release(self, position: int) -> None:
         self._journal.archived = position

@@ -76,10 +76,10 @@ class AlertRules:
     def without_rule(self, key: str, *, is_built_in: bool) -> AlertRules:
         """Remove a rule and its silence."""
         return replace(
-            self.with_first(key), dropped=self.dropped | {key} if is_built_in else self.dropped
+            self.with_default_rule(key), dropped=self.dropped | {key} if is_built_in else self.dropped
         ).with_silence(key, None)
 
-    def with_first(self, key: str) -> AlertRules:
+    def with_default_rule(self, key: str) -> AlertRules:
         """Reset a built-in rule to its default."""
         kept = tuple(rule for rule in self.defined if rule.key != key)
         return replace(self, defined=kept, dropped=self.dropped - {key})

@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import TYPE_CHECKING
 
 from ..lazy import dataclass
-from ..parser.subscribe import parse_names, written
+from ..parser.subscribe import format_table_name, parse_names
 from ..types import Column
 
 if TYPE_CHECKING:
@@ -71,7 +71,7 @@ def streamed_keys(setting: str) -> frozenset[Key]:
 
 def capture_setting(keys: Iterable[Key]) -> str:
     """Format table keys as a value of `ArchiveSettings.capture`."""
-    return ", ".join(map(written, sorted(keys)))
+    return ", ".join(map(format_table_name, sorted(keys)))
 
 
 def rollups_of(catalog: Catalog, key: Key) -> dict[Key, TableOptions]:

@@ -26,10 +26,10 @@ from .. import interruption
 from ..errors import Error
 from .dependents import with_dependents
 from .model import Catalog
-from .standby import takes_no_changes
+from .standby import standby_write_error
 from .store import CatalogStore, MemoryCatalogStore
 
-MAKER: ContextVar[str] = ContextVar("maker", default="")
+CREATOR_ROLE: ContextVar[str] = ContextVar("maker", default="")
 """This role owns the objects that the running statement creates. An empty name stands for the superusers."""
 
 
@@ -40,7 +40,7 @@ class Catalogs:
         self._store = store
         self.in_force = catalog
         """Statements use this catalog. Only this class sets it."""
-        self._noted: Catalog | None = None
+        self._saved_ahead: Catalog | None = None
         self.on_roles: Callable[[], None] = lambda: None
         """This is called when the roles change. Like the next three callbacks, it must not block."""
         self.on_archive: Callable[[], None] = lambda: None
@@ -58,7 +58,7 @@ class Catalogs:
     @property
     def noted(self) -> Catalog | None:
         """Return the catalog that was saved ahead of the current one, or None."""
-        return self._noted
+        return self._saved_ahead
 
     @contextmanager
     def watched(self, watch: Callable[[Catalog], Catalog]) -> Iterator[None]:
@@ -81,7 +81,7 @@ class Catalogs:
         interruption.decide()
         noted = self._following(catalog)
         self._save(noted)
-        self._noted = noted
+        self._saved_ahead = noted
 
     def conclude(self, catalog: Catalog) -> None:
         """Make a catalog current after all shards have applied its pending DDL. This never raises."""
@@ -92,16 +92,16 @@ class Catalogs:
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
         """Apply a change that persists whether or not the pending DDL completes."""
         interruption.decide()
-        noted = None if self._noted is None else amended(self._noted)
+        noted = None if self._saved_ahead is None else amended(self._saved_ahead)
         catalog = amended(self.in_force)
         self._save(noted or catalog)
-        self.in_force, self._noted = catalog, noted
+        self.in_force, self._saved_ahead = catalog, noted
 
     def adopt(self, catalog: Catalog) -> None:
         """Make an already saved catalog current."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
-        before, self.in_force, self._noted = self.in_force, catalog, None
+        before, self.in_force, self._saved_ahead = self.in_force, catalog, None
         if before.access is not catalog.access and before.access.roles != catalog.access.roles:
             self.on_roles()
         if before.archive != catalog.archive:
@@ -115,16 +115,16 @@ class Catalogs:
         """Save a catalog unchanged, even in a standby. It counts as saved ahead until a catalog is adopted."""
         with self.saving(catalog):
             self._store.save(catalog)
-        self._noted = catalog
+        self._saved_ahead = catalog
 
     def _save(self, catalog: Catalog) -> None:
         known = self.in_force
         if known.standby is not None and replace(catalog, archive=known.archive) != known:
-            raise takes_no_changes()
+            raise standby_write_error()
         with self.saving(catalog):
             self._store.save(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
         """Return a new catalog with the owners and grants that it inherits from the current one."""
-        following = with_dependents(catalog, self.in_force, MAKER.get())
+        following = with_dependents(catalog, self.in_force, CREATOR_ROLE.get())
         return following if self._watch is None else self._watch(following)

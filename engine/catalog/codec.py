@@ -22,14 +22,14 @@ from ..access.roles import Access
 from ..errors import Error
 from ..types import Column
 from .alert_rules import AlertRule, AlertRules
-from .archiving import ArchiveSettings
+from .archive_settings import ArchiveSettings
 from .model import (
     Catalog,
     Comment,
     Definition,
+    DistributedDdl,
+    DistributedTable,
     ForeignKey,
-    GroupedChange,
-    GroupedTable,
     PendingChange,
     Sequence,
     Shard,
@@ -252,7 +252,7 @@ def _object_from_json(kind: Any, value: dict[str, Any], **decoded: Any) -> Any:
 
 @cache
 def _kinds_in(kind: Any) -> dict[str, Any]:
-    """Return the types of the stored fields. The groups of a table are stored with its `GroupedTable`."""
+    """Return the types of the stored fields. The groups of a table are stored with its `DistributedTable`."""
     known = get_type_hints(kind, localns={"Table": Table, "Strategy": object})
     return {
         one.name: known[one.name]
@@ -305,7 +305,7 @@ def table_from_json(value: Any) -> Table:
     return table
 
 
-def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
+def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _to_json(one.change)}
     # Format 8 does not record whether a user placed a table, so pinned is the default and other tables are marked.
@@ -314,12 +314,12 @@ def _grouped_to_json(one: GroupedTable) -> dict[str, Any]:
     return {"table": table, "groups": list(one.groups), **made_by, **change, **pinned}
 
 
-def _grouped_from_json(value: Any) -> GroupedTable:
-    return GroupedTable(
+def _grouped_from_json(value: Any) -> DistributedTable:
+    return DistributedTable(
         replace(table_from_json(_field(value, "table", dict)), is_pinned=not _flag(value, "is_free")),
         _from_json(tuple[str, ...], _field(value, "groups", list)),
         _from_json(tuple[str, ...], _field(value, "made_by", list)) if "made_by" in value else (),
-        _from_json(GroupedChange, value["change"]) if "change" in value else None,
+        _from_json(DistributedDdl, value["change"]) if "change" in value else None,
     )
 
 

@@ -71,7 +71,7 @@ def strategy_for(
     columns = {column.name.lower(): column for column in shape.columns}
     key = tuple(_key_column(name, columns, clause) for name in clause.columns)
     if other is not None:
-        return _like(other, clause, key, shape)
+        return _colocated_strategy(other, clause, key, shape)
     shards = clause.shards if clause.shards is not None else default_shards
     strategy: Strategy
     match clause.kind:
@@ -99,20 +99,20 @@ def placements_for(
     strategy: Strategy,
     catalog: Catalog | None = None,
     *,
-    beside: Sequence[Table] = (),
+    colocated_tables: Sequence[Table] = (),
     avoided: Collection[int] = (),
 ) -> tuple[int, ...]:
     """Place a new table on the shards of a table with a matching strategy, or else on the lowest-numbered shards.
 
-    `beside` lists tables to try before the catalog's, in order of preference: the COLOCATE WITH table, then foreign key
-    parents. Shards in `avoided` are never used, so tables on them are skipped. A reference table always goes to the
-    reference shard.
+    `colocated_tables` lists tables to try before the catalog's, in order of preference: the COLOCATE WITH table, then
+    foreign key parents. Shards in `avoided` are never used, so tables on them are skipped. A reference table always
+    goes to the reference shard.
     """
     if strategy.kind == "reference":
         return (REFERENCE_SHARD,)
     first = tuple(range(strategy.shard_count))
     known = [] if catalog is None else sorted(catalog.ready_tables(), key=lambda one: one.placements != first)
-    for table in chain(beside, known):
+    for table in chain(colocated_tables, known):
         is_free = len(table.placements) == len(first) and not any(
             home in avoided for home in table.placements
         )
@@ -173,7 +173,9 @@ def _directory(clause: ShardClause, key: tuple[KeyColumn, ...], evaluate: Evalua
     return DirectoryStrategy(key, shards, entries, clause.default_shard)
 
 
-def _like(other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: Shape) -> Strategy:
+def _colocated_strategy(
+    other: Table, clause: ShardClause, key: tuple[KeyColumn, ...], shape: Shape
+) -> Strategy:
     """Return the strategy of the COLOCATE WITH table, applied to this table's key."""
     if not other.shard_key:
         raise ProgrammingError(

@@ -8,10 +8,10 @@ from ..access.roles import COLUMN, NEW_SEQUENCES, NEW_TABLES, RELATION
 from .model import Catalog
 
 
-def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catalog:
+def with_dependents(catalog: Catalog, before: Catalog, creator: str = "") -> Catalog:
     """Return `catalog`, the successor of `before`, with owners, grants and options updated to match its objects.
 
-    A change that removes one object and adds another of the same kind is a rename. The role `maker` owns new objects
+    A change that removes one object and adds another of the same kind is a rename. The role `creator` owns new objects
     and supplies their default privileges; it is empty if no statement created them.
     """
     access = catalog.access
@@ -19,7 +19,7 @@ def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catal
         access.owners
         or access.grants
         or access.row_security
-        or maker
+        or creator
         or catalog.options
         or catalog.subscriptions
     ):
@@ -30,19 +30,19 @@ def with_dependents(catalog: Catalog, before: Catalog, maker: str = "") -> Catal
             names = ([column.name.lower() for column in table.columns] for table in (was, now))
             access = access.with_columns((RELATION, *key), *names)
     old, new = before.objects(), catalog.objects()
-    gone, come = old - new, new - old
+    gone, added = old - new, new - old
     options = {key: one for key, one in catalog.options.items() if (RELATION, *key) not in gone}
-    if len(gone) == len(come) == 1 and next(iter(gone))[0] == next(iter(come))[0]:
-        options |= {next(iter(come))[1:]: catalog.options[key] for key in catalog.options.keys() - options}
-        mirrors = tuple(one.with_renamed(min(gone)[1:], min(come)[2]) for one in catalog.subscriptions)
+    if len(gone) == len(added) == 1 and next(iter(gone))[0] == next(iter(added))[0]:
+        options |= {next(iter(added))[1:]: catalog.options[key] for key in catalog.options.keys() - options}
+        mirrors = tuple(one.with_renamed(min(gone)[1:], min(added)[2]) for one in catalog.subscriptions)
         return replace(
-            catalog, access=access.with_renamed(*gone, *come), options=options, subscriptions=mirrors
+            catalog, access=access.with_renamed(*gone, *added), options=options, subscriptions=mirrors
         )
     access = access.without_objects(gone) if gone else access
-    if maker and access.find(maker) is not None:
-        access = access.with_owners(come, maker)
-    for target in come if maker else ():
+    if creator and access.find(creator) is not None:
+        access = access.with_owners(added, creator)
+    for target in added if creator else ():
         kind = NEW_TABLES if catalog.sequence(*target[1:]) is None else NEW_SEQUENCES
-        access = access.with_defaults(target, kind, maker) if target[0] == RELATION else access
+        access = access.with_defaults(target, kind, creator) if target[0] == RELATION else access
     is_same = access == catalog.access and options == catalog.options
     return catalog if is_same else replace(catalog, access=access, options=options)

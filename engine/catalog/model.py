@@ -19,7 +19,7 @@ from ..lazy import dataclass
 from ..parser.sort_keys import SortKey
 from ..types import Column, quote_identifier, quote_string
 from .alert_rules import AlertRules
-from .archiving import ArchiveSettings
+from .archive_settings import ArchiveSettings
 from .capture import SCHEMA
 from .declarations import LocalDeclaration, TableIndex
 from .resharding import Resharding
@@ -164,7 +164,7 @@ class Table:
         return bool(self.groups) or not self.placements
 
     @property
-    def kept_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
+    def enforced_keys(self) -> tuple[UniqueKey | ForeignKey, ...]:
         """Return all unique and foreign keys that duckraft enforces for the table."""
         return (*self.unique_keys, *self.foreign_keys)
 
@@ -215,7 +215,7 @@ class Table:
 
 
 @dataclass(frozen=True, slots=True)
-class GroupedChange:
+class DistributedDdl:
     """This is DDL on a distributed table that was decided, but that some groups may not have applied.
 
     Each group runs `sql`. If one rejects it, `is_undone` is set and `undoing` reverts it.
@@ -227,7 +227,7 @@ class GroupedChange:
 
 
 @dataclass(frozen=True, slots=True)
-class GroupedTable:
+class DistributedTable:
     """A distributed table stores its shard i, or a copy of a reference table, in the replication group `groups[i]`.
 
     `table` is the planner's view, without placements. `made_by` is the DDL for the table with its keys, defaults,
@@ -238,7 +238,7 @@ class GroupedTable:
     table: Table
     groups: tuple[str, ...]
     made_by: tuple[str, ...] = ()
-    change: GroupedChange | None = None
+    change: DistributedDdl | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -383,7 +383,7 @@ class Catalog:
     alerts: AlertRules = field(default_factory=AlertRules)
     position: int = 0
     prepares: bool = False
-    grouped: Mapping[tuple[str, str], GroupedTable] = field(default_factory=dict)
+    grouped: Mapping[tuple[str, str], DistributedTable] = field(default_factory=dict)
     strays: frozenset[Stray] = frozenset()
     resharding: Resharding = field(default_factory=Resharding)
     uncommitted: Uncommitted | None = None
@@ -405,7 +405,7 @@ class Catalog:
         )
 
     @property
-    def hiding_files(self) -> set[int]:
+    def reference_shadow_files(self) -> set[int]:
         """Return the files that have a reference table's shadow, which SQL run there would mistake for the table."""
         shadows = (table for shadow in self.resharding.shadows for table in shadow.tables)
         return {
@@ -503,15 +503,15 @@ class Catalog:
         """Return a copy with the next version."""
         return replace(self, version=self.version + 1)
 
-    def has_grouped(self, tables: Iterable[GroupedTable]) -> bool:
+    def has_grouped(self, tables: Iterable[DistributedTable]) -> bool:
         """Return whether it has these distributed tables unchanged, so results may be cached under its version."""
         return all(self.grouped.get(one.table.key) == one for one in tables)
 
-    def with_grouped(self, one: GroupedTable) -> Catalog:
+    def with_grouped(self, one: DistributedTable) -> Catalog:
         """Add or replace a distributed table."""
         return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})
 
-    def without_grouped(self, one: GroupedTable) -> Catalog:
+    def without_grouped(self, one: DistributedTable) -> Catalog:
         """Remove a distributed table."""
         left = {key: other for key, other in self.grouped.items() if key != one.table.key}
         return replace(self, version=self.version + 1, grouped=left)

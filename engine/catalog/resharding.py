@@ -65,7 +65,7 @@ class Layout:
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class RetainedShard:
     """This is a shard or group that receives no rows, and so is not rewritten.
 
     `old` and `new` are its indexes in the table before and after. `is_trimmed` means that some rows leave it.
@@ -94,7 +94,7 @@ class Progress:
 
 
 @dataclass(frozen=True, slots=True)
-class Trouble:
+class TaskProblem:
     """This is the error that ended a task, or the reason why it is waiting."""
 
     message: str = ""
@@ -122,7 +122,7 @@ class Task:
     stage: Stage = Stage.PLANNING
     outcome: Outcome = Outcome.OPEN
     target: Layout = Layout()
-    kept: tuple[Kept, ...] = ()
+    kept: tuple[RetainedShard, ...] = ()
     groups: tuple[str, ...] = ()
     definitions: str = ""
     switch: int = 0
@@ -130,7 +130,7 @@ class Task:
     is_paused: bool = False
     is_reversing: bool = False
     progress: Progress = Progress()
-    trouble: Trouble = Trouble()
+    trouble: TaskProblem = TaskProblem()
     switched_at: float = 0.0
 
     @property

@@ -7,7 +7,7 @@ from ..lazy import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ReplayPosition:
     """This is a standby's replay position in its source's log.
 
     `position` is that of the last applied change, and `time_us` the source's time at that point. Reading continues
@@ -30,11 +30,11 @@ class Source:
     location: str
     timeline: str
     key_file: str = ""
-    place: Place = Place()
+    place: ReplayPosition = ReplayPosition()
     way_back: str = ""
 
 
-def takes_no_changes() -> OperationalError:
+def standby_write_error() -> OperationalError:
     """Return the error for a write to a standby."""
     return OperationalError(
         "cannot write to a standby database",

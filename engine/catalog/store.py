@@ -19,11 +19,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from ..access.rights import Right
+from ..access.privileges import Privilege
 from ..errors import CatalogFileError, InternalError, OperationalError, invariant
 from ..storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ..version import __version__
-from .archiving import ArchiveSettings
+from .archive_settings import ArchiveSettings
 from .codec import MalformedCatalogError, catalog_from_json, catalog_pieces
 from .model import Catalog
 from .resharding import Resharding
@@ -119,7 +119,7 @@ class CatalogStore:
         except OSError as error:
             raise file_error(error, f'cannot read the catalog file "{self.path}"') from None
         try:
-            self.format, catalog = _opened(raw)
+            self.format, catalog = _decode_with_format(raw)
         except MalformedCatalogError as error:
             raise CatalogFileError(
                 f'catalog file "{self.path}" is damaged: {error}',
@@ -229,7 +229,7 @@ def _format_of(catalog: Catalog) -> int:
         return FORMAT_WITH_SUBSCRIPTIONS
     if catalog.grouped and _has_distributed_rules(catalog):
         return FORMAT_WITH_DISTRIBUTED_RULES
-    has_right = any(Right.BACKUP in role.system for role in catalog.access.roles.values())
+    has_right = any(Privilege.BACKUP in role.system for role in catalog.access.roles.values())
     if catalog.archive != ArchiveSettings() or catalog.standby is not None or has_right:
         return FORMAT_WITH_ARCHIVE
     if _has_keys_over_shards(catalog) or any(known.kind == "TRIGGER" for known in catalog.definitions):
@@ -260,7 +260,7 @@ def _has_sort_keys(catalog: Catalog) -> bool:
 
 
 def _has_distributed_rules(catalog: Catalog) -> bool:
-    used = {table.key for table in catalog.listed_tables() if table.kept_keys}
+    used = {table.key for table in catalog.listed_tables() if table.enforced_keys}
     used.update(key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys)
     used.update(name[1:] for one in triggers_of(catalog) for name in (one.table, *one.definition.needs))
     return not used.isdisjoint(catalog.grouped)
@@ -283,10 +283,10 @@ def _has_keys_over_shards(catalog: Catalog) -> bool:
 
 def decode(raw: bytes) -> Catalog:
     """Decode the contents of a catalog file. Raises MalformedCatalogError or NewerFormatError."""
-    return _opened(raw)[1]
+    return _decode_with_format(raw)[1]
 
 
-def _opened(raw: bytes) -> tuple[int, Catalog]:
+def _decode_with_format(raw: bytes) -> tuple[int, Catalog]:
     """Validate the contents of a catalog file, and return its format and catalog."""
     try:
         outer = json.loads(raw)

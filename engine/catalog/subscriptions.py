@@ -298,7 +298,7 @@ def need_newest_format(subscriptions: tuple[Subscription, ...]) -> bool:
     )
 
 
-def of_copy(subscriptions: tuple[Subscription, ...]) -> tuple[Subscription, ...]:
+def stopped_for_copy(subscriptions: tuple[Subscription, ...]) -> tuple[Subscription, ...]:
     """Stop the subscriptions of a restored database or promoted standby, since the original may still use the slots."""
     return tuple(
         one.with_error(

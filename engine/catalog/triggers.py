@@ -37,7 +37,7 @@ class Trigger:
         return f'trigger "{self.parts.name}" on table "{self.parts.table[-1]}"'
 
 
-def kept_name(trigger: str, table: str) -> str:
+def trigger_catalog_name(trigger: str, table: str) -> str:
     """Return a trigger's catalog name, which includes the table because trigger names are unique only per table."""
     return f"{quote_identifier(trigger)} ON {quote_identifier(table)}"
 

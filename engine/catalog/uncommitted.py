@@ -118,7 +118,7 @@ def _changed_definitions(catalog: Catalog) -> set[Definition]:
     return {one for state in later for one in {*state.definitions} ^ {*first.definitions}}
 
 
-def changed_over_groups(catalog: Catalog) -> set[Key]:
+def changed_distributed_tables(catalog: Catalog) -> set[Key]:
     """Return the distributed tables that have changed since the transaction began."""
     first, *later = _states(catalog)
     return {
@@ -135,7 +135,9 @@ def closed_tables(catalog: Catalog) -> set[Key]:
         return set()
     first, *later = ({(key, one.columns) for key, one in state.tables.items()} for state in _states(catalog))
     changed = {image.key for image in catalog.uncommitted.all_images() if image.copy or image.is_altered}
-    return changed | changed_over_groups(catalog) | {key for state in later for key, _ in state ^ first}
+    return (
+        changed | changed_distributed_tables(catalog) | {key for state in later for key, _ in state ^ first}
+    )
 
 
 def closed_names(catalog: Catalog) -> set[str]:

@@ -50,7 +50,7 @@ def administer(context: Context, statement: Statement, parameters: Parameters) -
     return command.run(call)
 
 
-def better(sql: str, error: BaseException) -> ProgrammingError | None:
+def suggest_command(sql: str, error: BaseException) -> ProgrammingError | None:
     """Return a more helpful error if a statement that DuckDB rejected resembles an admin command, or else None."""
     if not isinstance(error, ProgrammingError) or error.sqlstate not in _UNKNOWN or error.hint is not None:
         return None

@@ -13,7 +13,7 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, nullcontext, suppress
 from typing import Any
 
-from ..access import closed_files
+from ..access import file_guard
 from ..admin.system_tables.population import fill_system_tables
 from ..cache import BoundedCache
 from ..errors import Error, ProgrammingError, QueryCanceledError
@@ -27,11 +27,11 @@ from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.edits import with_parameters_replaced
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, scan, significant
-from ..parser.locking import LockResource, without_row_locks
+from ..parser.locks import LockResource, without_row_locks
 from ..parser.returning import returned_query
 from ..parser.statement import Statement
-from ..parser.uniform_rows import with_unlike_rows
-from ..parser.writable_ctes import as_queries, changes_within, with_common
+from ..parser.uniform_rows import collapse_uniform_rows
+from ..parser.writable_ctes import as_queries, find_writable_ctes, prepend_ctes
 from ..storage import duck
 from ..types import Column
 from .locks import TOKEN
@@ -56,7 +56,7 @@ _CANDIDATES = ("VARCHAR", "BIGINT", "DOUBLE", "TIMESTAMP", "INTERVAL", "VARCHAR[
 
 _CAST_TO_TEXT = re.compile(r"\$\d+::(?:varchar|text)\b(?!\s*\[|\s+array\b)", re.IGNORECASE)
 _WITH_ANY = re.compile(r"\b(?:any|all|some)\s*\(\s*[$]", re.IGNORECASE)
-_TOLD_BY_TEXT = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
+_DESCRIBABLE = frozenset({"SELECT", "WITH", "FROM", "VALUES", "TABLE", "("})
 """DESCRIBE accepts queries that begin with these words, but not others such as SHOW and CALL."""
 
 _LONGEST_TEXT = 10_000
@@ -108,7 +108,9 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
     count = max(parameter_count(text), len(declared))
     known = [*declared, *[None] * (count - len(declared))]
     if kind not in QUERIES | ROW_WRITES:
-        return Described(text, kind, tuple(one or "VARCHAR" for one in known), _told(context, statement))
+        return Described(
+            text, kind, tuple(one or "VARCHAR" for one in known), _utility_columns(context, statement)
+        )
     _type_changes_within(context, text, known)
     asked = _bindable(context, text, kind)
     with binding_connection(context, asked, kind) as connection:
@@ -118,22 +120,22 @@ def describe(context: Context, sql: str, declared: Sequence[str | None] = ()) ->
         inferred = _all_inferred(connection, asked) if count else {}
         for number, array in _of_arrays(connection, asked).items() if count else ():
             known[number - 1] = known[number - 1] or array
-        types, cast = _settled(connection, asked, known, inferred)
+        types, cast = _resolve_types(connection, asked, known, inferred)
         columns = _columns(connection, asked, kind, types)
     return Described(_with_casts(text, cast | joined), kind, types, columns)
 
 
 def _type_changes_within(context: Context, sql: str, known: list[str | None]) -> None:
     """Put the types of the parameters of the DML in a WITH clause into `known`."""
-    for one in changes_within(sql):
+    for one in find_writable_ctes(sql):
         if one.is_at_top:
             change = sql[one.start : one.end]
-            types = describe(context, with_common(one.before, change), known).parameters
+            types = describe(context, prepend_ctes(one.before, change), known).parameters
             for number in _numbers(change):
                 known[number - 1] = types[number - 1]
 
 
-def types_of_places(context: Context, sql: str) -> dict[int, str]:
+def infer_parameter_types(context: Context, sql: str) -> dict[int, str]:
     """Return the DuckDB types that a query or DML requires of its parameters, by number.
 
     Ambiguous parameters are omitted. Raises errors.Error if the target table does not exist.
@@ -150,17 +152,17 @@ def types_of_places(context: Context, sql: str) -> dict[int, str]:
 
 def binder_errors(context: Context, sql: str) -> Iterator[str]:
     """Yield DuckDB's binder errors for a query or DML, first for the DML in its WITH clause. Raises errors.Error."""
-    for one in changes_within(sql):
+    for one in find_writable_ctes(sql):
         if one.is_at_top:
-            yield from binder_errors(context, with_common(one.before, sql[one.start : one.end]))
+            yield from binder_errors(context, prepend_ctes(one.before, sql[one.start : one.end]))
     kind = Statement(sql).kind
     if kind in QUERIES | ROW_WRITES:
         asked = _bindable(context, sql, kind)
         with binding_connection(context, asked, kind) as connection:
-            told = duck.rows(
+            serialized = duck.rows(
                 connection, "SELECT system.main.json_serialize_plan(?::VARCHAR) ->> 'error_message'", [asked]
             )
-        yield told[0][0] or ""
+        yield serialized[0][0] or ""
 
 
 def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
@@ -177,7 +179,7 @@ def _bindable(context: Context, sql: str, kind: StatementKind) -> str:
     return asked
 
 
-def _told(context: Context, statement: Statement) -> tuple[Column, ...] | None:
+def _utility_columns(context: Context, statement: Statement) -> tuple[Column, ...] | None:
     """Return the columns of a utility statement, or None if it must be run to find out, which is then harmless."""
     text, kind = statement.text, statement.kind
     match kind:
@@ -194,11 +196,11 @@ def _told(context: Context, statement: Statement) -> tuple[Column, ...] | None:
             lock = statement.lock
             return (TOKEN,) if isinstance(lock, LockResource) and lock.ttl_ms is not None else ()
         case StatementKind.PREPARED:
-            return _told_of_prepared(context, statement)
+            return _prepared_columns(context, statement)
     return () if kind in _SILENT else None
 
 
-def _told_of_prepared(context: Context, statement: Statement) -> tuple[Column, ...] | None:
+def _prepared_columns(context: Context, statement: Statement) -> tuple[Column, ...] | None:
     """Return the columns of the statement that EXECUTE runs. PREPARE and DEALLOCATE have none."""
     prepared = context.prepared.get(statement.executed_name)
     if prepared is None:
@@ -251,8 +253,8 @@ def binding_connection(
     shard = shard_of_target(context, sql) if kind in ROW_WRITES else None
     may_read_files = context.may_read_files or permission.may_read_files(context)
     if not may_read_files:
-        context.gateway.access.keep_files_out()  # This may be the first such client that the server sees.
-        closed_files.check(sql)
+        context.gateway.access.enable_file_restrictions()  # This may be the first such client that the server sees.
+        file_guard.check(sql)
     if shard is None and context.has_own_state:
         context.connections.permit_files(is_permitted=may_read_files)
         return nullcontext(context.connections.gateway)
@@ -264,7 +266,7 @@ def _all_inferred(connection: duck.Connection, sql: str) -> dict[int, str]:
 
     Each ambiguous parameter costs a plan, so long lists are shortened, and parameters cast to text are skipped.
     """
-    short, like = with_unlike_rows(sql)
+    short, like = collapse_uniform_rows(sql)
     asked = _numbers(_CAST_TO_TEXT.sub("NULL", short))
     found = dict.fromkeys(_numbers(short) - asked, "VARCHAR")
     found |= _inferred(connection, short, sorted(asked)) if asked else {}
@@ -315,33 +317,35 @@ def _joined_to_bytes(connection: duck.Connection, sql: str) -> dict[int, str]:
     if "||" not in sql:
         return {}
     lexemes = significant(sql)
-    beside = {
+    candidates = {
         lexeme.text[1:]
         for index, lexeme in enumerate(lexemes)
         if lexeme.kind is Kind.PARAMETER
         and "||"
         in (one.text for one in (*lexemes[max(index - 1, 0) : index], *lexemes[index + 1 : index + 2]))
     }
-    if not beside:
+    if not candidates:
         return {}
-    assumed = _with_casts(sql, {int(name): "BLOB" for name in beside})
-    others = _replaced(assumed, lambda number: None if str(number) in beside else "NULL")
-    return dict.fromkeys(_operands_of_bytes(_plan(connection, others), beside), "BLOB")
+    assumed = _with_casts(sql, {int(name): "BLOB" for name in candidates})
+    others = _replaced(assumed, lambda number: None if str(number) in candidates else "NULL")
+    return dict.fromkeys(_operands_of_bytes(_plan(connection, others), candidates), "BLOB")
 
 
-def _operands_of_bytes(part: Any, beside: set[str]) -> Iterator[int]:
+def _operands_of_bytes(part: Any, candidates: set[str]) -> Iterator[int]:
     """Yield the candidate parameters that a BLOB function in a plan combines with other bytes."""
     if isinstance(part, dict):
         if (
             part.get("expression_class") == "BOUND_FUNCTION"
             and part["return_type"]["id"] == "BLOB"
-            and not _is_made_of(part, beside)
+            and not _is_made_of(part, candidates)
         ):
-            yield from (int(one["identifier"]) for one in part["children"] if one.get("identifier") in beside)
+            yield from (
+                int(one["identifier"]) for one in part["children"] if one.get("identifier") in candidates
+            )
         part = list(part.values())
     if isinstance(part, list):
         for inner in part:
-            yield from _operands_of_bytes(inner, beside)
+            yield from _operands_of_bytes(inner, candidates)
 
 
 def _is_made_of(part: dict[str, Any], parameters: set[str]) -> bool:
@@ -386,9 +390,9 @@ def _collect(part: Any, found: dict[int, str]) -> None:
             _collect(inner, found)
 
 
-def type_text(told: dict[str, Any]) -> str | None:
+def type_text(serialized: dict[str, Any]) -> str | None:
     """Return the name of a type in a serialized plan, or None if it is unresolved."""
-    name, info = str(told["id"]), told.get("type_info") or {}
+    name, info = str(serialized["id"]), serialized.get("type_info") or {}
     if info.get("alias") == "JSON":
         return "JSON"
     match name:
@@ -411,7 +415,7 @@ def type_text(told: dict[str, Any]) -> str | None:
     return name
 
 
-def _settled(
+def _resolve_types(
     connection: duck.Connection, sql: str, declared: Sequence[str | None], inferred: dict[int, str]
 ) -> tuple[tuple[str, ...], dict[int, str]]:
     """Return the final type of each parameter, and the casts that the ambiguous ones need."""
@@ -480,7 +484,7 @@ def _columns(
         rows = duck.rows(connection, f"DESCRIBE {returned}")
         return tuple(Column(str(row[0]), str(row[1])) for row in rows)
     first = significant(text)[0]
-    if (first.upper or first.text) not in _TOLD_BY_TEXT:
+    if (first.upper or first.text) not in _DESCRIBABLE:
         return None
     rows = duck.rows(connection, f"DESCRIBE {text}")
     return tuple(Column(str(row[0]), str(row[1])) for row in rows)

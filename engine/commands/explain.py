@@ -20,9 +20,9 @@ from ..executor import prepared_statements
 from ..executor.context import Context
 from ..executor.queries.cardinality_feedback import learn_from_costs
 from ..executor.queries.index_scans import run_narrowed
-from ..executor.queries.queries import plan_anew, shards_read, shared_plan, stream
+from ..executor.queries.queries import plan_uncached, shards_read, shared_plan, stream
 from ..executor.queries.row_numbers import with_rowids
-from ..gateway.composed import Composed, at_position, check, numbered_from, part_of_statement
+from ..gateway.composed import ComposedSql, at_position, check, numbered_from, part_of_statement
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..gateway.results.row_source import BATCH_ROWS
@@ -30,13 +30,13 @@ from ..gateway.shards.binding import attached_sql
 from ..parser.classify import DDL, DML, StatementKind
 from ..parser.explain import AS_SQL, ExplainParts
 from ..parser.fingerprint import number_parameters
-from ..parser.locking import without_row_locks
+from ..parser.locks import without_row_locks
 from ..parser.statement import Statement
 from ..storage import duck
 from ..types import Column, Parameters, Row
 
 if TYPE_CHECKING:
-    from ..executor.queries.replica_scan import Spread
+    from ..executor.queries.replica_scan import ReplicaScan
     from ..planner.costs import Costs
     from ..planner.explain import Values
     from ..planner.plan import Plan, TableRoute
@@ -54,7 +54,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
     """Run EXPLAIN [ANALYZE], and return the plan as lines of text or as one value in another format."""
     sql = statement.text
     parts = statement.explain
-    executed = prepared_statements.unfolded(context, sql, parts.body_start, parameters)
+    executed = prepared_statements.expand_explained_execute(context, sql, parts.body_start, parameters)
     if executed is not None:
         return context.run(*executed)
     inner = statement.explained
@@ -67,7 +67,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
         return _explain_query(context, query, parameters, parts)
     if inner.kind in DML:
         with part_of_statement(parts.body_start):
-            return _explain_change(context, inner, parameters, parts)
+            return _explain_dml(context, inner, parameters, parts)
     if inner.kind in _WITHOUT_PLAN:
         with part_of_statement(parts.body_start):
             return _explain_other(context, inner, parameters, parts)
@@ -80,7 +80,7 @@ def explain(context: Context, statement: Statement, parameters: Parameters) -> R
 
 def _explain_as_sql(context: Context, sql: str, parameters: Parameters) -> Result:
     """Return DuckDB's own EXPLAIN (SQL). It exposes shards, views and statistics, so it requires a superuser."""
-    if not context.gateway.access.may_everything(context.client):
+    if not context.gateway.access.is_unrestricted(context.client):
         raise ProgrammingError("permission denied: only superusers can run EXPLAIN (SQL)", sqlstate="42501")
     fill_system_tables(context.gateway, sql)
     context.gateway.transactions.show()
@@ -107,15 +107,15 @@ def _explain_other(
         context.run(statement.text, parameters).close()
         values["execution_ms"] = round((time.perf_counter() - start) * 1000, 3)
         lines.append(f"  total: {values['execution_ms']:,.1f} ms")
-    return told(lines, values, parts)
+    return explain_result(lines, values, parts)
 
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
     from ..executor.queries.scan_report import add_scans, scan_values
-    from ..planner.explain import explain, values_of
+    from ..planner.explain import explain, plan_values
 
     start = time.perf_counter()
-    plan = plan_anew(context, body, parameters)
+    plan = plan_uncached(context, body, parameters)
     planning_ms = (time.perf_counter() - start) * 1000
     check_binds(context, body, parts.body_start, parameters)
     plan, spread, nodes = shared_plan(context, plan, body, parameters)
@@ -125,7 +125,7 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
             costs = _run_query(context, plan, body, parameters, planning_ms, spread)
         learn_from_costs(context, plan, costs)
     node_of = context.gateway.node_of if spread is None else spread.node_of
-    values = values_of(plan, body, node_of, costs, nodes)
+    values = plan_values(plan, body, node_of, costs, nodes)
     lines = explain(plan, body, node_of, costs, nodes)
     if costs is not None:
         add_scans(scan_values(context.gateway.catalog, plan, body, costs.scans), lines, values)
@@ -134,9 +134,9 @@ def _explain_query(context: Context, body: str, parameters: Parameters, parts: E
     if (cache := context.gateway.result_cache) is not None and cache.size_bytes:
         from ..executor.queries import result_cache
 
-        values["result_cache"] = result_cache.told(context, cache, body, parameters)
+        values["result_cache"] = result_cache.explain_cache_use(context, cache, body, parameters)
         lines.insert(2, f"  result cache: {values['result_cache']}")
-    return told(lines, values, parts)
+    return explain_result(lines, values, parts)
 
 
 def _run_query(
@@ -145,7 +145,7 @@ def _run_query(
     body: str,
     parameters: Parameters,
     planning_ms: float,
-    spread: Spread | None,
+    spread: ReplicaScan | None,
 ) -> Costs:
     """Run a plan, throw its rows away, and return what it cost."""
     from ..executor.queries.profile import costs_of, operators_in, run_profiled
@@ -178,7 +178,7 @@ def _run_streamed(
     body: str,
     parameters: Parameters,
     planning_ms: float,
-    spread: Spread | None,
+    spread: ReplicaScan | None,
 ) -> Costs:
     from ..executor.queries import streamed_binding
     from ..executor.queries.scan_counts import counting_scans, scans_of
@@ -204,14 +204,14 @@ def discard_rows(result: Result) -> int:
     return count
 
 
-def _explain_change(
+def _explain_dml(
     context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
 ) -> Result:
     from ..executor.dml import dml
     from ..executor.dml.changes import change
     from ..monitoring.recorder import CHANGE, recording
     from ..planner.costs import Costs
-    from ..planner.explain import explain_change, values_of_change
+    from ..planner.explain import explain_write, write_plan_values
     from .truncate import truncate
 
     start = time.perf_counter()
@@ -236,11 +236,11 @@ def _explain_change(
     def node_of(place: int) -> str:
         return groups.get(place) or context.gateway.node_of(place)
 
-    values = values_of_change(verb, routes, node_of, costs, changed)
-    lines = explain_change(verb, routes, node_of, costs, changed)
+    values = write_plan_values(verb, routes, node_of, costs, changed)
+    lines = explain_write(verb, routes, node_of, costs, changed)
     if routes and not groups and verb in ("INSERT", "UPDATE", "DELETE"):
         _add_path(context, statement.text, lines, values)
-    return told(lines, values, parts)
+    return explain_result(lines, values, parts)
 
 
 def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
@@ -250,15 +250,17 @@ def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> N
     lines.append(f"  path: {values['path']}")
 
 
-def told(lines: list[str], values: Values, parts: ExplainParts) -> Result:
+def explain_result(lines: list[str], values: Values, parts: ExplainParts) -> Result:
     """Return a plan in the format that the EXPLAIN statement requests."""
     if parts.format == "text":
         tree = None if values["tier"] == "other" else values
         return Result([Column("plan", _TEXT)], "EXPLAIN", rows=[(line,) for line in lines], plan=tree)
     if parts.format != "json":
-        from ..planner.drawing import drawn
+        from ..planner.explain_formats import render_plan
 
-        return keyed_plan("analyzed_plan" if parts.analyze else "physical_plan", drawn(values, parts.format))
+        return keyed_plan(
+            "analyzed_plan" if parts.analyze else "physical_plan", render_plan(values, parts.format)
+        )
     text = json.dumps(values, ensure_ascii=False, indent=2)
     return Result([Column("plan", "JSON")], "EXPLAIN", rows=[(text,)])
 
@@ -272,14 +274,16 @@ def keyed_plan(key: str, plan: str) -> Result:
 
 def explain_route(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run EXPLAIN ROUTE, which returns one row for each table shard that the statement can touch."""
-    executed = prepared_statements.unfolded(context, statement.text, statement.body_start, parameters)
+    executed = prepared_statements.expand_explained_execute(
+        context, statement.text, statement.body_start, parameters
+    )
     if executed is not None:
         return context.run(*executed)
     inner = statement.explained
     if inner.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS):
         body = without_row_locks(inner.text)
         check_binds(context, body, statement.body_start, parameters)
-        routes = list(plan_anew(context, body, parameters).routes)
+        routes = list(plan_uncached(context, body, parameters).routes)
     else:
         from ..executor.dml import dml
 
@@ -309,9 +313,9 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
 def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
     """Return the `routes_result` rows for these groups of a distributed table."""
     # Imported lazily: few databases have groups.
-    from ..admin.system_tables.grouped import groups_of, holds, places_of
+    from ..admin.system_tables.distributed import group_labels, groups_of, holds
 
-    one, places = gateway.catalog.grouped[route.table.key], places_of(gateway)
+    one, places = gateway.catalog.grouped[route.table.key], group_labels(gateway)
     groups = ((shard, groups_of(one)[shard]) for shard in shards)
     return [
         (one.table.name, shard, holds(one, group), places.get(group, group), route.reason)
@@ -330,4 +334,4 @@ def check_binds(context: Context, body: str, offset: int, parameters: Parameters
     """Raise DuckDB's error if the query `body`, found at `offset` in the statement, does not bind."""
     fill_system_tables(context.gateway, body)
     with part_of_statement(offset), numbered_from(body):
-        check(context.connections.gateway, Composed(((number_parameters(body), 0),)), parameters)
+        check(context.connections.gateway, ComposedSql(((number_parameters(body), 0),)), parameters)

@@ -93,7 +93,7 @@ class Jobs:
         has_jobs = catalog.has_incremental_views or any(
             one.ttl or one.refresh_interval for one in catalog.options.values()
         )
-        return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.makes_changes
+        return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.accepts_writes
 
     def _run(self) -> None:
         while True:

@@ -22,12 +22,12 @@ from ..gateway.results.row_source import BATCH_ROWS
 from ..lazy import dataclass
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.lexer import Kind
-from ..parser.locking import locking_subquery
+from ..parser.locks import locking_subquery
 from ..parser.names import name_at
 from ..parser.parameters import check_parameters, parameters_in
 from ..parser.reader import Reader
 from ..parser.statement import Statement
-from ..parser.writable_ctes import CHANGES, with_common
+from ..parser.writable_ctes import CHANGES, prepend_ctes
 from ..sharding.values import sql_literal
 from ..types import Column, Parameters, Row, quote_identifier
 from .transactions import own_transaction
@@ -53,7 +53,7 @@ def run_locking_subquery(context: Context, statement: Statement, parameters: Par
     reader = statement.numbered.reader
     check_parameters(reader.text, parameters)
     opening, closing = locking_subquery(reader) or (0, 0)
-    query = with_common(
+    query = prepend_ctes(
         _common_before(reader, opening),
         reader.text[reader.lexemes[opening].end : reader.lexemes[closing].start],
     )

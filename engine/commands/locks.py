@@ -13,15 +13,15 @@ from functools import partial
 from ..errors import ProgrammingError
 from ..executor.context import Context
 from ..executor.queries import queries
-from ..executor.remote.failover_wait import refusal
+from ..executor.remote.failover_wait import no_primary_error
 from ..executor.used_tables import uses_of
 from ..gateway import composed
-from ..gateway.composed import Composed
+from ..gateway.composed import ComposedSql
 from ..gateway.connections.table_locks import DdlScope, FindUses
 from ..gateway.results.result import Result
 from ..node_requests import Hint
 from ..parser.advisory import AdvisoryAction, AdvisoryCall, Scope
-from ..parser.locking import LockResource, LockTable, TableMode, UnlockResource, parse_lock
+from ..parser.locks import LockResource, LockTable, TableMode, UnlockResource, parse_lock
 from ..parser.reader import Piece
 from ..parser.statement import Statement
 from ..storage import duck
@@ -95,17 +95,17 @@ def advisory(context: Context, statement: Statement, parameters: Parameters) -> 
         key = _key(context, call, parameters)
     if None in key:
         return _answer(call, None)  # A NULL argument gives NULL, as for any function.
-    return _answer(call, _ask(context, call, ("advisory", *key)))
+    return _answer(call, _run_advisory_call(context, call, ("advisory", *key)))
 
 
-def lose(context: Context) -> None:
+def release_after_failover(context: Context) -> None:
     """Release the session's local locks and cancel its lock waits, because this node is not the primary.
 
     Other sessions may hold these locks by now. The session's next statement reports the loss. Any thread may call this.
     """
     transactions = context.connections.transactions
     locks = transactions.shared.locks
-    locks.kill(transactions.session, refusal("this node is no longer the primary"))
+    locks.kill(transactions.session, no_primary_error("this node is no longer the primary"))
     if locks.held(transactions.session):
         locks.release_all(transactions.session)
         context.at_primary.has_lost_locks = True
@@ -165,7 +165,7 @@ def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
             hint="Run BEGIN first. The lock is held until the end of the transaction.",
         )
     if statement.mode is not TableMode.ACCESS_SHARE and not transactions.is_remote:
-        transactions.shared.check_takes_changes(transaction)
+        transactions.shared.check_accepts_writes(transaction)
     transactions.lock_tables(uses)
     for name, position in zip(statement.tables, statement.positions, strict=True):
         table = context.gateway.find_placed(name)
@@ -185,7 +185,7 @@ def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[
         pieces += _cast(argument, kind)
     pieces[-1] = (f" AS {kind})", None)
     context.gateway.transactions.show()  # An argument may be a subquery, which runs here unchanged.
-    connection = composed.execute(context.connections.gateway, Composed(tuple(pieces)), parameters)
+    connection = composed.execute(context.connections.gateway, ComposedSql(tuple(pieces)), parameters)
     return tuple(duck.guarded(connection.fetchall)[0])
 
 
@@ -193,7 +193,7 @@ def _cast(argument: Piece, kind: str) -> list[tuple[str, int | None]]:
     return [("CAST(", None), (argument.text, argument.offset), (f" AS {kind}), ", None)]
 
 
-def _ask(context: Context, call: AdvisoryCall, resource: Resource) -> bool | str:
+def _run_advisory_call(context: Context, call: AdvisoryCall, resource: Resource) -> bool | str:
     """Take or release an advisory lock, and return the function's result."""
     transactions = context.connections.transactions
     locks = transactions.shared.locks

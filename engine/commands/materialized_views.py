@@ -17,7 +17,7 @@ from ..catalog.table_options import TableOptions, set_clause
 from ..errors import Error, Notice, NotSupportedError, ProgrammingError
 from ..executor.context import Context
 from ..executor.derived_tables import REFRESHING, check_owns, owner_of
-from ..executor.dml.subtransactions import as_one
+from ..executor.dml.subtransactions import atomic_block
 from ..executor.privileges import permission
 from ..executor.remote.read_consistency import catch_up
 from ..executor.uncommitted_ddl import used_names
@@ -48,7 +48,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
             raise NotSupportedError("an incremental materialized view cannot use WITH NO DATA")
         _maintain(context, key, is_at_primary=statement.object_kind == "BUILD")
     elif parsed.verb == "REFRESH":
-        with as_one(context):
+        with atomic_block(context):
             rowcount = _refresh(context, _find(context, parsed.names[0]), has_data=parsed.has_data)
     else:
         _pass_on(context, parsed)
@@ -61,7 +61,7 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
     views = [name for name in found if _incremental(context, name)]
     tables = [_find(context, name) for name in found if name not in views]
     if views and parsed.names[1:]:  # DuckDB drops one view at a time.
-        with as_one(context):
+        with atomic_block(context):
             for name in found:
                 context.run(f"DROP MATERIALIZED VIEW {'.'.join(map(quote_identifier, name))}").close()
     elif views and (sort_key := parse_sort_change(parsed.table_sql)) is not None:
@@ -78,7 +78,7 @@ def _drop_incremental(context: Context, key: Key, sql: str) -> None:
     from ..executor.incremental_views.rollups import rollup_tables
 
     tables = rollup_tables(context.gateway, key)
-    with as_one(context) if tables else nullcontext():
+    with atomic_block(context) if tables else nullcontext():
         for one in (sql, *(f"DROP TABLE {name}" for name in tables)):
             context.run(one).close()
 
@@ -102,7 +102,7 @@ def _create(context: Context, parsed: ViewStatement) -> None:
         _create_incremental(context, parsed, target)
         return
     options = TableOptions(query=parsed.query, refresh_interval=parsed.interval, is_populated=parsed.has_data)
-    with as_one(context):
+    with atomic_block(context):
         context.run(parsed.table_sql).close()
         context.run(f"ALTER TABLE {target} {set_clause(options.settings)}").close()
 
@@ -119,7 +119,7 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
         sql = sql.removesuffix(parsed.query) + qualified(
             parsed.query, lambda name: schema if name.lower() in own else ""
         )
-    with as_one(context):
+    with atomic_block(context):
         context.run(sql).close()
         if parsed.keeps_expired:
             _keep_expired(context, Definition("VIEW", *gateway.schema_and_name(parsed.names[0]), sql))
@@ -131,7 +131,7 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
     try:
         context.run(f"REFRESH MATERIALIZED VIEW {target}").close()
     except Error:
-        with interruption.undisturbed(), suppress(Error):
+        with interruption.uninterruptible(), suppress(Error):
             context.run(f"DROP MATERIALIZED VIEW {target}").close()
         raise
 
@@ -165,9 +165,9 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
     with context.connections.transactions.changing("REFRESH MATERIALIZED VIEW") as transaction:
         transaction.is_counted = False
         transaction.check_may_write("REFRESH MATERIALIZED VIEW")
-    interruption.go_on()
+    interruption.allow_cancel()
     session = gateway.open_session(Client(application="jobs"))
-    with closing(session), interruption.woken_by_stop(session.cancel):
+    with closing(session), interruption.wake_on_cancel(session.cancel):
         if (timeout_s := context.connections.transactions.lock_timeout_s) is not None:
             session.execute(f"SET lock_timeout = '{round(timeout_s * 1000)}ms'")
         maintain(gateway, session, key)

@@ -13,13 +13,13 @@ from ..executor.context import Context
 from ..executor.row_security.enforcement import Secured
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
-from ..parser.locking import without_row_locks
+from ..parser.locks import without_row_locks
 from ..parser.statement import Statement
 from ..planner.analysis import analyse
 from ..planner.conditions import collect
 from ..planner.explain import Values
 from ..planner.route import routers
-from .explain import discard_rows, routes_result, told
+from .explain import discard_rows, explain_result, routes_result
 
 
 def explain_secured(
@@ -53,4 +53,4 @@ def explain_secured(
         values["rows"] = max(discard_rows(result), result.rowcount)
         values["execution_ms"] = round((time.perf_counter() - start_s) * 1000, 3)
         lines.append(f"  total: {values['rows']:,} rows in {values['execution_ms']:,.1f} ms")
-    return told(lines, values, explain.explain)
+    return explain_result(lines, values, explain.explain)

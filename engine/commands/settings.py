@@ -11,10 +11,10 @@ from ..executor.queries.queries import stream
 from ..executor.settings import emulated_settings, paths, profiling
 from ..executor.settings.duckdb_settings import apply_setting
 from ..executor.settings.security_settings import is_security_setting
-from ..gateway import listing
+from ..gateway import table_inspection
 from ..gateway.results.result import Result
 from ..gateway.setting_macros import READABLE, VARIABLE
-from ..interruption import undisturbed
+from ..interruption import uninterruptible
 from ..parser.configuration import Configuration
 from ..parser.consistency import Consistency
 from ..parser.dialect import Dialect
@@ -33,9 +33,9 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     if parameters is not None:
         raise ProgrammingError("configuration statements take no parameters", sqlstate="42P02")
     parsed = statement.configuration
-    if _is_kept(context, parsed):
+    if _try_own_setting(context, parsed):
         return Result((), parsed.verb)
-    listed = listing.listing_sql(context.gateway, sql)
+    listed = table_inspection.inspection_sql(context.gateway, sql)
     if listed is not None:
         return stream(context, context.connections.gateway, listed, None)
     if (parsed.verb, parsed.name) == ("PRAGMA", "force_checkpoint"):
@@ -56,7 +56,7 @@ def setting(context: Context, statement: Statement, parameters: Parameters) -> R
     return result
 
 
-def _is_kept(context: Context, parsed: Configuration) -> bool:
+def _try_own_setting(context: Context, parsed: Configuration) -> bool:
     """Apply a setting that duckraft owns or emulates, and return whether it was one. Raises errors.Error."""
     name = parsed.name
     if parsed.scope == "VARIABLE" and "." in name:
@@ -78,7 +78,7 @@ def _is_kept(context: Context, parsed: Configuration) -> bool:
         paths.set_path(context, parsed)
     elif name in profiling.SWITCHES:
         profiling.switch(context, parsed)
-    elif (known := emulated_settings.kept_name(name)) is not None:
+    elif (known := emulated_settings.emulated_name(name)) is not None:
         emulated_settings.apply(context, known, parsed.text, resets=parsed.verb == "RESET")
     else:
         return False
@@ -138,13 +138,15 @@ def _set_own(context: Context, parsed: Configuration) -> None:
     default = context.initial_settings.get(name, SESSION_SETTINGS[name].default)
     if parsed.verb != "RESET" and (parsed.constant is None or not parsed.has_operator):
         raise ProgrammingError(f"SET {name} takes one value", sqlstate="42601", hint=f"SET {name} = 'value'")
-    keep(context, name, default if parsed.resets else SESSION_SETTINGS[name].checked(parsed.constant or ""))
+    assign_setting(
+        context, name, default if parsed.resets else SESSION_SETTINGS[name].checked(parsed.constant or "")
+    )
 
 
-def keep_initial(context: Context, name: str, value: str) -> bool:
+def set_initial(context: Context, name: str, value: str) -> bool:
     """Set the value to which RESET returns, unless the setting is DuckDB's. Return whether it was set."""
     if name in SESSION_SETTINGS:
-        keep(context, name, value)
+        assign_setting(context, name, value)
     elif is_security_setting(name):
         context.security.assign(name, value)
     else:
@@ -153,15 +155,15 @@ def keep_initial(context: Context, name: str, value: str) -> bool:
     return True
 
 
-def keep(context: Context, name: str, value: str) -> None:
+def assign_setting(context: Context, name: str, value: str) -> None:
     """Assign an already validated value to a duckraft setting."""
     _apply(context, name, value)
     if SESSION_SETTINGS[name].is_global:
-        context.gateway.keep_setting(name, value)
+        context.gateway.publish_setting(name, value)
         return
     context.own_settings = {**context.own_settings, name: value}
     repeated = f"SET VARIABLE {VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
-    with undisturbed():  # Else a statement_timeout that is too short could not be lengthened again.
+    with uninterruptible():  # Else a statement_timeout that is too short could not be lengthened again.
         duck.execute(context.connections.gateway, repeated, [context.own_settings])
         context.connections.repeat_on_shards(VARIABLE, repeated, [context.own_settings])
 

@@ -1,7 +1,8 @@
 """This module runs BEGIN, COMMIT, ROLLBACK, savepoints, SET TRANSACTION, SET CONSTRAINTS, HOLD and two-phase commands.
 
-`parser/transaction.py` parses them. `gateway/connections/transactions.py` and `gateway/connections/preparing.py`
-implement the transactions, and `dispatch/execution.py` rejects statements in a failed transaction.
+`parser/transaction.py` parses them. `gateway/connections/transactions.py` and
+`gateway/connections/prepared_transactions.py` implement the transactions, and `dispatch/execution.py` rejects
+statements in a failed transaction.
 """
 
 from __future__ import annotations
@@ -11,10 +12,10 @@ from contextlib import contextmanager
 from dataclasses import replace
 
 from .. import interruption
-from ..catalog.standby import takes_no_changes
+from ..catalog.standby import standby_write_error
 from ..errors import LockTimeoutError, Notice, NotSupportedError, OperationalError, ProgrammingError, Reason
 from ..executor.context import Context
-from ..executor.dml.temporary import note_temporaries
+from ..executor.dml.temporary import record_temporaries
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..node_requests import Hint, Snapshot
@@ -81,7 +82,7 @@ def transact(context: Context, statement: Statement, parameters: Parameters) -> 
 def try_begin(context: Context, statement: Statement) -> Result | None:
     """Run a valid BEGIN, or return None if it would fail or wait because the database is quiescing."""
     transactions, command = context.connections.transactions, statement.control
-    can_begin = transactions.current is None and not transactions.shared.lulls
+    can_begin = transactions.current is None and not transactions.shared.quiescer
     return _begin(context, command.modes, waits=False) if can_begin and isinstance(command, Begin) else None
 
 
@@ -131,7 +132,7 @@ def _end(context: Context, chain: bool, verb: str) -> Result:
             context.notices.append(_NOT_COMMITTED)
     if (
         tag == "ROLLBACK"
-        and transactions.beside.has_lasting
+        and transactions.beside.has_attached_writes
         and transaction.isolation is not Isolation.REPEATABLE_READ
     ):
         context.notices.append(_NOT_UNDONE)
@@ -148,10 +149,10 @@ def prepare(context: Context, name: str) -> Task[Result]:
         transactions.roll_back()
         raise transaction.failure
     if transaction.state is State.ACTIVE:
-        context.gateway.transactions.check_takes_changes(transaction)
+        context.gateway.transactions.check_accepts_writes(transaction)
         yield from _expect_prepared(context.gateway)
     client = context.client
-    if (yield from transactions.preparing.prepare(name, Owner(client.user, client.identity))):
+    if (yield from transactions.preparer.prepare(name, Owner(client.user, client.identity))):
         return Result((), verb)
     context.notices.append(_NOT_COMMITTED)
     return Result((), "ROLLBACK")
@@ -170,7 +171,7 @@ def end_prepared(context: Context, name: str, *, commits: bool) -> Task[Result]:
     """Run COMMIT PREPARED or ROLLBACK PREPARED. Raises errors.Error."""
     transactions, verb = context.connections.transactions, f"{'COMMIT' if commits else 'ROLLBACK'} PREPARED"
     if context.gateway.catalog.standby is not None:
-        raise takes_no_changes()
+        raise standby_write_error()
     if transactions.explicit is not None:
         transactions.check_usable()
         raise ProgrammingError(
@@ -180,7 +181,7 @@ def end_prepared(context: Context, name: str, *, commits: bool) -> Task[Result]:
         )
     # Its owner must not end one part of a distributed transaction alone.
     is_part = name.startswith(PREFIX) and context.gateway.groups is not None
-    yield from transactions.preparing.end(
+    yield from transactions.preparer.end(
         name, lambda owner: may_end(context, None if is_part else owner), commits=commits
     )
     return Result((), verb)
@@ -189,7 +190,7 @@ def end_prepared(context: Context, name: str, *, commits: bool) -> Task[Result]:
 def may_end(context: Context, owner: Owner | None) -> bool:
     """Return whether the session may end a prepared transaction of `owner`, or of any owner if that is None."""
     client = context.client
-    return owner == Owner(client.user, client.identity) or (context.gateway.access.may_everything(client))
+    return owner == Owner(client.user, client.identity) or (context.gateway.access.is_unrestricted(client))
 
 
 def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:
@@ -201,7 +202,7 @@ def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) ->
         case RollbackTo(name):
             transactions.roll_back_to(name)
             if context.temporaries:
-                note_temporaries(context)
+                record_temporaries(context)
             return Result((), "ROLLBACK")
         case Savepoint(name):
             transactions.check_usable()
@@ -242,15 +243,15 @@ def _set_transaction(context: Context, modes: Modes) -> Result:
 
 def _set_session(context: Context, modes: Modes) -> Result:
     if modes.isolation is not None:
-        settings.keep(context, "default_transaction_isolation", modes.isolation.value)
+        settings.assign_setting(context, "default_transaction_isolation", modes.isolation.value)
     if modes.read_only is not None:
-        settings.keep(context, "default_transaction_read_only", settings.on_or_off(modes.read_only))
+        settings.assign_setting(context, "default_transaction_read_only", settings.on_or_off(modes.read_only))
     return Result((), "SET")
 
 
 def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool) -> Result:
     """Run SET CONSTRAINTS, which has no effect outside a transaction."""
-    keys = (key for table in context.gateway.catalog.listed_tables() for key in table.kept_keys)
+    keys = (key for table in context.gateway.catalog.listed_tables() for key in table.enforced_keys)
     known = {key.name.lower(): key for key in sorted(keys, key=lambda key: key.deferrable)}
     for name in names:
         if name not in known:
@@ -303,7 +304,7 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
     transactions, held = context.connections.transactions, context.held_commits
     holds = transactions.shared.holds
     access = context.gateway.access
-    if access.has_users and not access.may_everything(context.client):
+    if access.has_users and not access.is_unrestricted(context.client):
         raise ProgrammingError(
             "permission denied to run HOLD COMMITS",
             sqlstate="42501",
@@ -324,7 +325,7 @@ def _hold_commits(context: Context, duration_s: float) -> Result:
         raise LockTimeoutError("could not take a snapshot before the pause of commits ended")
     is_for_fragments = Hint.PLANNED in context.request.hints
     is_over_views = Hint.OVER_VIEWS in context.request.hints
-    if context.client.node and not is_over_views and transactions.shared.is_held_up():
+    if context.client.node and not is_over_views and transactions.shared.is_flush_blocked():
         # The coordinator must not wait here, since it may have paused other groups, too.
         raise OperationalError(
             "cannot take a snapshot until a checkpoint has ended", sqlstate="55006", retryable=True
@@ -351,7 +352,9 @@ def _hold_snapshot(context: Context, *, is_on: bool, is_for_fragments: bool) -> 
     transactions.check_usable()
     if not is_on:
         transactions.snapshots.let_go()
-    elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.binds(transaction):
+    elif transaction.isolation is Isolation.REPEATABLE_READ and transactions.shared.is_tied_to_node(
+        transaction
+    ):
         raise snapshot_under_locks()
     elif transaction.isolation is not Isolation.SERIALIZABLE:
         # SERIALIZABLE protects its reads with locks instead.
@@ -379,6 +382,6 @@ def own_transaction(context: Context, isolation: Isolation | None = None) -> Ite
         context.run("COMMIT").close()
     except BaseException:
         if context.connections.transactions.explicit is not None:
-            with interruption.undisturbed():
+            with interruption.uninterruptible():
                 context.run("ROLLBACK").close()
         raise

@@ -14,7 +14,7 @@ from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
-from .ddl.definitions import changing_definitions
+from .ddl.definitions import locked_for_ddl
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -34,7 +34,7 @@ def truncate(context: Context, statement: Statement, parameters: Parameters) -> 
     with gateway.write_lock:
         sequences = restarted_sequences(gateway, tables)
     if sequences:  # Do this first: DDL after the delete would have to copy the rows.
-        with changing_definitions(
+        with locked_for_ddl(
             context, Statement(f"ALTER SEQUENCE {quote_identifier(sequences[0].name)} RESTART")
         ):
             _restart_identity(context, tables)
@@ -52,7 +52,7 @@ def _restart_identity(context: Context, tables: Sequence[Table]) -> None:
 
 def restarted_sequences(gateway: Gateway, tables: Sequence[Table]) -> list[model.Sequence]:
     """Return the sequences that `tables` use, except those owned by another table, whose rows have their values."""
-    from .ddl.sequences import drawn_by
+    from .ddl.sequences import sequences_used_by
 
     owners = {None, *(table.key for table in tables)}
-    return [sequence for sequence in drawn_by(gateway, tables) if sequence.owner in owners]
+    return [sequence for sequence in sequences_used_by(gateway, tables) if sequence.owner in owners]

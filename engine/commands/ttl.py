@@ -16,8 +16,8 @@ from ..executor.derived_tables import ROLLING_UP, check_expiry_is_counted
 from ..gateway.shards.names import user_table
 from ..parser.edits import Edit, edited
 from ..parser.mentions import references_in
-from ..parser.references import Sort
-from ..storage.settings import SETTLED, deviating, without_time
+from ..parser.references import ReferenceKind
+from ..storage.settings import BASELINE, deviating, without_time
 from ..types import quote_identifier, quote_string
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ def expire(
         edits = (
             Edit(one.start, one.end, f"(SELECT * FROM {name} WHERE {condition})")
             for one in references_in(rollup.rollup_query).names
-            if one.sort is Sort.RELATION
+            if one.sort is ReferenceKind.RELATION
             and (found := gateway.find_listed(one.name))
             and found.key == table.key
         )
@@ -79,10 +79,10 @@ def _batch_condition(
 def _configure(gateway: Gateway, session: PrimarySession) -> None:
     """Compute rollups with the default settings, and fail rather than miss rows that a policy hides."""
     session.execute("SET row_security = off")
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         changed = without_time(deviating(connection))
     for name, _ in changed:
-        session.execute(f"SET SESSION {name} = {quote_string(SETTLED[name])}")
+        session.execute(f"SET SESSION {name} = {quote_string(BASELINE[name])}")
 
 
 def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:

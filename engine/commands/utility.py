@@ -8,13 +8,13 @@ from ..admin.system_tables.population import fill_list, fill_system_tables
 from ..errors import Notice, ProgrammingError
 from ..executor.context import Context
 from ..executor.prepared_statements import deallocate, prepare, run_prepared
-from ..executor.queries.memory import room_for
+from ..executor.queries.memory import single_stream_scans_for
 from ..executor.queries.row_numbers import with_rowids
 from ..executor.settings import paths, profiling
-from ..gateway.composed import Composed, execute
+from ..gateway.composed import ComposedSql, execute
 from ..gateway.home import HOME
 from ..gateway.results.result import Result, columns_of
-from ..parser.classify import OF_THE_MOMENT, StatementKind
+from ..parser.classify import LIVE_LISTS, StatementKind
 from ..parser.copy_to import parse_copy_to
 from ..parser.maintenance import Maintenance
 from ..parser.show import parse_shown_list
@@ -36,9 +36,11 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
 
         sql = with_rowids(context, sql)
         parts = parse_copy_to(sql)
-        with room_for(context.gateway, context.connections, "" if parts is None else parts.query, parameters):
+        with single_stream_scans_for(
+            context.gateway, context.connections, "" if parts is None else parts.query, parameters
+        ):
             return copy_exactly(
-                context, sql, parameters, lambda text, used: _run(context, statement.in_words(text), used)
+                context, sql, parameters, lambda text, used: _run(context, statement.with_text(text), used)
             )
     return _run(context, statement, parameters)
 
@@ -67,8 +69,8 @@ def show_catalog(context: Context, statement: Statement, parameters: Parameters)
             hint="Use SHOW TABLES to list the tables.",
             position=shown.table_start + 1,
         )
-    query = Composed(((f"FROM {shown.relation}", None), (statement.text[start:], start)))
-    if name not in OF_THE_MOMENT:
+    query = ComposedSql(((f"FROM {shown.relation}", None), (statement.text[start:], start)))
+    if name not in LIVE_LISTS:
         fill_system_tables(context.gateway, f"duckraft.{name} {statement.text[start:]}")
         connection = execute(context.connections.gateway, query, parameters)
         return Result(columns_of(connection), "SHOW", source=connection)
@@ -141,7 +143,7 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
         )
 
 
-def called(context: Context, statement: Statement) -> Result | None:
+def run_special_call(context: Context, statement: Statement) -> Result | None:
     """Run a profiling or checkpoint CALL, which affects more than the gateway. Return None for other statements."""
     if (call := statement.call) is None:
         return None

@@ -13,10 +13,11 @@ a transaction. Autocommit is on by default, as in DuckDB's client, so a script t
 
 Threads may share the module but should not share connections; `duplicate()` opens another connection to the same
 database. Calls on a shared connection are serialized. Connections also offer the extensions of DuckDB's client, such as
-lazy relations (`further.py`, `members.py`).
+lazy relations (`duckdb_methods.py`, `members.py`).
 
 The connection, never the session, looks up the DataFrames that a statement names (`variables.py`) and registers them as
-temporary views or tables (`lending.py`). Plans, logs, replicas and privileges therefore need no support for them.
+temporary views or tables (`frame_registry.py`). Plans, logs, replicas and privileges therefore need no support for
+them.
 
 Start with `connection.py`.
 It may import `database.py` and the layers below.
@@ -36,8 +37,8 @@ from ..errors import (
     ProgrammingError,
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
-from .connecting import connect
 from .connection import Connection
+from .connection_factory import connect
 from .cursor import Cursor
 from .runner import Message
 from .sessions import AnyDatabase, AnySession

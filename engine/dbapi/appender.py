@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from ..errors import Error
 from ..types import quote_identifier
 from .exceptions import InvalidInputException
-from .relations import pieces
+from .relations import snippets
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -27,8 +27,8 @@ class Appender:
     def __init__(self, connection: Connection, table: str, columns: Sequence[str] | None) -> None:
         self._connection = connection
         listed = ", ".join(map(quote_identifier, columns or connection.table(table).columns))
-        self._width = len(pieces.listed(listed))
-        self._insert = f"INSERT INTO {pieces.quoted(table)} ({listed})"
+        self._width = len(snippets.listed(listed))
+        self._insert = f"INSERT INTO {snippets.quoted(table)} ({listed})"
         self._waiting: list[tuple[Any, ...] | pa.Table] = []
 
     def append_row(self, *values: Any) -> None:

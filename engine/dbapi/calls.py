@@ -6,8 +6,8 @@ from contextlib import AbstractContextManager
 from typing import Any
 
 from ..errors import Error
-from .exceptions import named
-from .watching import Watch
+from .exceptions import with_duckdb_class
+from .progress_monitor import ProgressMonitor
 
 
 class Calls:
@@ -16,7 +16,7 @@ class Calls:
     def __init__(self, lock: AbstractContextManager[Any]) -> None:
         self._lock = lock
         self._depth = 0
-        self.watch: Watch | None = None
+        self.watch: ProgressMonitor | None = None
 
     def __enter__(self) -> None:
         self._lock.__enter__()
@@ -34,6 +34,6 @@ class Calls:
             if self.watch is not None and self._depth == 0:
                 self.watch.end()
             if isinstance(error, Error):
-                named(error)
+                with_duckdb_class(error)
         finally:
             self._lock.__exit__(None, None, None)

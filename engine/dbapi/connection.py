@@ -21,33 +21,33 @@ from ..errors import (
     ProgrammingError,
     Warning,  # noqa: A004  (the name is fixed by DB-API 2.0)
 )
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from ..gateway.results.query_start import WantsArrow
 from ..gateway.results.result import Result
 from ..session import Session
 from ..types import Parameters
 from .calls import Calls
 from .cursor import Cursor, described
-from .exceptions import named
-from .fetching import Fetching
-from .further import Further
-from .relations.outcome import with_rows
+from .duckdb_methods import DuckDBMethods
+from .exceptions import with_duckdb_class
+from .fetch_methods import FetchMethods
+from .progress_monitor import ProgressMonitor, is_interactive
+from .relations.materialized import with_rows
 from .runner import Message, Runner
 from .sessions import AnyDatabase, AnySession
-from .sharing import Share
+from .shared_databases import DatabaseHandle
 from .type_objects import Description
-from .watching import Watch, is_watched
 
 if TYPE_CHECKING:
     from .partitions import Partitions
     from .sink import OnConflict, Sink
     from .subscriptions import Subscription
 
-_SHARES_OF_RESULTS: WeakKeyDictionary[Result, Share] = WeakKeyDictionary()
+_SHARES_OF_RESULTS: WeakKeyDictionary[Result, DatabaseHandle] = WeakKeyDictionary()
 """A streaming result keeps its database open, since an Arrow reader can outlive a garbage-collected connection."""
 
 
-class Connection(Further, Fetching):
+class Connection(DuckDBMethods, FetchMethods):
     """A `Connection` is a database session that its cursors share. As a context manager, it closes on exit.
 
     With `owns`, closing the connection also closes the database.
@@ -78,14 +78,14 @@ class Connection(Further, Fetching):
         self._calls = Calls(self._runner.lock)
         self._last: Result | None = None
         """This is the result of `execute` or `executemany`, until the next statement."""
-        self.shows_progress = is_watched()
-        stays_here(self)
+        self.shows_progress = is_interactive()
+        guard_against_fork(self)
 
     @property
     def database(self) -> Any:
         """Return the underlying database, for features beyond the DB-API."""
         self._check_open()
-        if isinstance(self._database, Share):
+        if isinstance(self._database, DatabaseHandle):
             self._database.keep()
             return self._database.database
         return self._database
@@ -94,7 +94,7 @@ class Connection(Further, Fetching):
     def session(self) -> Any:
         """Return the session that the cursors share."""
         self._check_open()
-        if isinstance(self._database, Share):
+        if isinstance(self._database, DatabaseHandle):
             self._database.keep()
         return self._runner.session
 
@@ -107,7 +107,7 @@ class Connection(Further, Fetching):
     def shows_progress(self, value: bool) -> None:
         session = self._runner.session
         if value and self._calls.watch is None:
-            self._calls.watch = Watch(partial(_percent_done, session), session.cancel)
+            self._calls.watch = ProgressMonitor(partial(_percent_done, session), session.cancel)
         if self._calls.watch is not None:
             self._calls.watch.shows_progress = value
 
@@ -273,7 +273,7 @@ class Connection(Further, Fetching):
 
     def _check_open(self) -> None:
         if self._closed:
-            raise named(InterfaceError("the connection is closed"))
+            raise with_duckdb_class(InterfaceError("the connection is closed"))
 
     def _take(self, settings: Mapping[str, str]) -> None:
         """Apply the initial settings, given as SQL. On errors.Error, close the connection and re-raise."""
@@ -312,7 +312,7 @@ class Connection(Further, Fetching):
         with self._calls:
             self._last = None  # Otherwise the session would buffer rows that will never be read.
             result = self._runner.run(sql, parameters, messages, frames, arrow)
-            if result.streaming and isinstance(self._database, Share):
+            if result.streaming and isinstance(self._database, DatabaseHandle):
                 _SHARES_OF_RESULTS[result] = self._database
             return result
 

@@ -12,9 +12,9 @@ from ..errors import (
 )
 from ..gateway.results.result import Result
 from ..types import Parameters, Row
-from .exceptions import named
-from .fetching import Fetching
-from .ingesting import ingest
+from .exceptions import with_duckdb_class
+from .fetch_methods import FetchMethods
+from .ingestion import ingest
 from .runner import Message
 from .type_objects import Description, description
 
@@ -29,7 +29,7 @@ def described(result: Result | None) -> list[Description] | None:
     return [description(column.name, column.type) for column in result.columns]
 
 
-def _lent(name: str) -> Any:
+def _delegated(name: str) -> Any:
     """Return a cursor property that delegates to the connection's method `name`."""
 
     def method(cursor: Cursor) -> Any:
@@ -38,7 +38,7 @@ def _lent(name: str) -> Any:
     return property(method, doc=f"`Connection.{name}`.")
 
 
-class Cursor(Fetching):
+class Cursor(FetchMethods):
     """A `Cursor` runs one statement at a time and reads its rows. It is an iterator and a context manager.
 
     `is_own` marks a cursor created by the connection's `execute`, whose result the connection shares.
@@ -48,13 +48,17 @@ class Cursor(Fetching):
     """This is always None, because rows have no ID."""
 
     # DuckDB's cursors are connections, and programs use them as such.
-    sql, query, table, view = _lent("sql"), _lent("query"), _lent("table"), _lent("view")
-    values, from_df, from_arrow = _lent("values"), _lent("from_df"), _lent("from_arrow")
-    read_csv, read_json, read_parquet = _lent("read_csv"), _lent("read_json"), _lent("read_parquet")
-    register, unregister, append = _lent("register"), _lent("unregister"), _lent("append")
-    begin, commit, rollback = _lent("begin"), _lent("commit"), _lent("rollback")
-    create_function, remove_function = _lent("create_function"), _lent("remove_function")
-    cursor, interrupt = _lent("cursor"), _lent("interrupt")
+    sql, query, table, view = _delegated("sql"), _delegated("query"), _delegated("table"), _delegated("view")
+    values, from_df, from_arrow = _delegated("values"), _delegated("from_df"), _delegated("from_arrow")
+    read_csv, read_json, read_parquet = (
+        _delegated("read_csv"),
+        _delegated("read_json"),
+        _delegated("read_parquet"),
+    )
+    register, unregister, append = _delegated("register"), _delegated("unregister"), _delegated("append")
+    begin, commit, rollback = _delegated("begin"), _delegated("commit"), _delegated("rollback")
+    create_function, remove_function = _delegated("create_function"), _delegated("remove_function")
+    cursor, interrupt = _delegated("cursor"), _delegated("interrupt")
 
     def __init__(self, connection: Connection, *, is_own: bool = False) -> None:
         self._is_own = is_own
@@ -163,7 +167,7 @@ class Cursor(Fetching):
     def _check_open(self) -> None:
         self.connection._check_open()
         if self._closed:
-            raise named(InterfaceError("the cursor is closed"))
+            raise with_duckdb_class(InterfaceError("the cursor is closed"))
 
     def _rows(self) -> Result:
         self._check_open()

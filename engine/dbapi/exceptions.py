@@ -112,7 +112,7 @@ _NAMES: tuple[tuple[type, str, str], ...] = (
 _NAMED = tuple({kind for kind, _, _ in _NAMES})
 
 
-def named(error: Error) -> Error:
+def with_duckdb_class(error: Error) -> Error:
     """Make an error also an instance of DuckDB's corresponding class, in place, and return it."""
     if isinstance(error, _NAMED):
         return error
@@ -120,13 +120,13 @@ def named(error: Error) -> Error:
         fits = isinstance(error, kind.__bases__) and re.match(sqlstate, error.sqlstate)
         if fits and re.match(message, error.message):
             own: type = type(error)
-            error.__class__ = _both(kind, own)
+            error.__class__ = _combined_class(kind, own)
             break
     return error
 
 
 @cache
-def _both(theirs: type, own: type) -> Any:
+def _combined_class(theirs: type, own: type) -> Any:
     """Return a subclass of both classes. If a new one is needed, it takes the name of `own`."""
     if issubclass(theirs, own):
         return theirs
@@ -138,5 +138,5 @@ def _both(theirs: type, own: type) -> Any:
 
 
 def _unpickled(theirs: type, own: type, args: tuple[Any, ...]) -> Error:
-    error: Error = _both(theirs, own)(*args)
+    error: Error = _combined_class(theirs, own)(*args)
     return error

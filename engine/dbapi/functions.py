@@ -22,7 +22,7 @@ from ..parser.classify import StatementKind
 from ..parser.lexer import significant
 from ..parser.mentions import references_in
 from ..parser.names import folded
-from ..parser.references import Sort
+from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
 from ..session import Session
@@ -73,14 +73,14 @@ class Functions:
         if options.get("side_effects"):
             self.with_effects.add(folded(name))
 
-    def check_not_kept(self, sql: str) -> None:
+    def reject_permanent_use(self, sql: str) -> None:
         """Reject DDL for a permanent object that calls a Python function."""
         statement = Statement(sql)
         if statement.kind is not StatementKind.CREATE_DEFINITION or statement.is_temporary:
             return
         for called in references_in(sql).names:
             name = called.name[-1]
-            if called.sort is Sort.FUNCTION and folded(name) in self.owners:
+            if called.sort is ReferenceKind.FUNCTION and folded(name) in self.owners:
                 raise NotSupportedError(
                     f'cannot use Python function "{name}" in a permanent definition',
                     hint="Use CREATE TEMP VIEW or CREATE TEMP MACRO, or store its results with CREATE TABLE … AS.",

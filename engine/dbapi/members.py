@@ -13,8 +13,8 @@ from ..errors import Error
 from ..storage import client_types
 from . import exceptions
 from .appender import Appender
-from .connecting import default_connection, set_default_connection
 from .connection import Connection
+from .connection_factory import default_connection, set_default_connection
 from .missing import Missing, missing
 from .relations import expressions
 from .relations.relation import Relation
@@ -52,7 +52,7 @@ class ExplainType(Enum):
     ANALYZE = 1
 
 
-def _of_connection(name: str) -> Callable[..., Any]:
+def _connection_function(name: str) -> Callable[..., Any]:
     def function(*args: Any, connection: Connection | None = None, **options: Any) -> Any:
         member = getattr(connection or default_connection(), name)
         return member(*args, **options) if callable(member) else member
@@ -62,7 +62,7 @@ def _of_connection(name: str) -> Callable[..., Any]:
     return function
 
 
-def _of_frame(name: str, method: str) -> Callable[..., Any]:
+def _frame_function(name: str, method: str) -> Callable[..., Any]:
     def function(df: object, *args: Any, connection: Connection | None = None, **options: Any) -> Any:
         return getattr((connection or default_connection()).from_df(df), method)(*args, **options)
 
@@ -71,7 +71,7 @@ def _of_frame(name: str, method: str) -> Callable[..., Any]:
     return function
 
 
-def _both_ways(name: str) -> Callable[..., Any]:
+def _frame_or_fetch_function(name: str) -> Callable[..., Any]:
     def function(frame: object = None, *, connection: Connection | None = None, **options: Any) -> Any:
         connection = connection or default_connection()
         if frame is None or isinstance(frame, int):
@@ -87,18 +87,18 @@ _PUBLIC = {name: getattr(Connection, name) for name in dir(Connection) if not na
 
 MEMBERS: dict[str, Any] = {
     **{
-        name: _of_connection(name)
+        name: _connection_function(name)
         for name, member in _PUBLIC.items()
         if name not in _NOT_OF_THE_MODULE and not isinstance(member, (Missing, type))
     },
     **{
-        name: _of_frame(name, name)
+        name: _frame_function(name, name)
         for name in ("aggregate", "distinct", "filter", "limit", "order", "project")
     },
-    **{name: _both_ways(name) for name in ("df", "arrow")},
-    "alias": _of_frame("alias", "set_alias"),
-    "query_df": _of_frame("query_df", "query"),
-    "write_csv": _of_frame("write_csv", "to_csv"),
+    **{name: _frame_or_fetch_function(name) for name in ("df", "arrow")},
+    "alias": _frame_function("alias", "set_alias"),
+    "query_df": _frame_function("query_df", "query"),
+    "write_csv": _frame_function("write_csv", "to_csv"),
     **{name: getattr(expressions, name) for name in _OF_EXPRESSIONS},
     **{
         name: kind

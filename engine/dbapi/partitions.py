@@ -6,7 +6,7 @@
 A partition can be pickled, and read repeatedly until its `Partitions` are closed. Every read returns the same rows, as
 a table also in the same order, or raises an error. If a node is lost, another replica of the shard is tried.
 
-`cluster/partitions` defines the partitions and their snapshot, and a `Reach` connects to the servers.
+`cluster/partitions` defines the partitions and their snapshot, and a `SessionFactory` connects to the servers.
 """
 
 from __future__ import annotations
@@ -35,16 +35,16 @@ if TYPE_CHECKING:
     from .sessions import AnySession
 
 
-class Reach(Protocol):
-    """A `Reach` lets another process open sessions on a connection's servers. It can be pickled."""
+class SessionFactory(Protocol):
+    """A `SessionFactory` lets another process open sessions on a connection's servers. It can be pickled."""
 
     def session(self, address: str | None) -> AnySession:
         """Open a session on the node at `HOST:PORT`, or at the connection's URL for None. Raises OperationalError."""
         ...
 
 
-class _Road(Protocol):
-    """A `_Road` is one place from which a partition's rows can be read."""
+class _Source(Protocol):
+    """A `_Source` is one place from which a partition's rows can be read."""
 
     @property
     def ticket(self) -> str:
@@ -71,25 +71,25 @@ class Partition:
         group: str | None,
         node: str | None,
         schema: pa.Schema,
-        roads: Sequence[_Road],
+        sources: Sequence[_Source],
         connection: Connection | None = None,
     ) -> None:
         self.shard = shard
         self.group = group
         self.node = node
         self.schema = schema
-        self._roads = roads
+        self._sources = sources
         self._connection = connection
         """This connection's session holds the rows, so it must not be garbage-collected while the partition exists."""
 
     def batches(self) -> Iterator[pa.RecordBatch]:
         """Stream the rows in bounded memory. Raises errors.Error, also if the node is lost after the first batch."""
-        for road in self._roads:
-            with closing(road.batches()) as batches:
+        for source in self._sources:
+            with closing(source.batches()) as batches:
                 try:
                     first = next(batches, None)
                 except OperationalError as error:
-                    if self._is_final(road, error):
+                    if self._is_final(source, error):
                         raise
                     continue
                 yield from chain([] if first is None else [first], batches)
@@ -105,11 +105,11 @@ class Partition:
         `ordered` gives every read the same order, at the cost of a sort. Ray relies on that when it retries a task,
         since it skips as many blocks as the failed attempt delivered.
         """
-        for road in self._roads:
+        for source in self._sources:
             try:
-                batches = list(road.batches())
+                batches = list(source.batches())
             except OperationalError as error:
-                if self._is_final(road, error):
+                if self._is_final(source, error):
                     raise
             else:
                 break
@@ -121,16 +121,16 @@ class Partition:
         return self.to_arrow_reader().__arrow_c_stream__(requested_schema)
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return Partition, (self.shard, self.group, self.node, self.schema, self._roads)
+        return Partition, (self.shard, self.group, self.node, self.schema, self._sources)
 
     def __dask_tokenize__(self) -> str:
-        return self._roads[0].ticket
+        return self._sources[0].ticket
 
     def __repr__(self) -> str:
         return f"Partition(shard={self.shard}, group={self.group!r}, node={self.node!r})"
 
-    def _is_final(self, road: _Road, error: OperationalError) -> bool:
-        return road is self._roads[-1] or isinstance(error, QueryCanceledError)
+    def _is_final(self, source: _Source, error: OperationalError) -> bool:
+        return source is self._sources[-1] or isinstance(error, QueryCanceledError)
 
 
 class Partitions(Sequence[Partition]):
@@ -144,17 +144,17 @@ class Partitions(Sequence[Partition]):
         database = connection.database
         connection.messages.clear()
         of_query = partial(statement_of, Verb.OF)
-        told = connection._runner.run_around(of_query, sql, parameters, connection.messages).fetchall()
-        self._name, schema, directory = told[0][:3]
+        rows = connection._runner.run_around(of_query, sql, parameters, connection.messages).fetchall()
+        self._name, schema, directory = rows[0][:3]
         self.schema: pa.Schema = pa.ipc.read_schema(pa.py_buffer(schema))
         self._parts = []
-        for *_, shard, group, nodes, addresses, tickets in told:
-            roads: Sequence[_Road]
+        for *_, shard, group, nodes, addresses, tickets in rows:
+            sources: Sequence[_Source]
             if isinstance(database, Database):
-                roads = [_InProcess(database, tickets[0], self.schema, RowFiles(Path(directory)))]
+                sources = [_InProcess(database, tickets[0], self.schema, RowFiles(Path(directory)))]
             else:
-                roads = _roads(database.reach(), addresses, tickets)
-            self._parts.append(Partition(shard, group, nodes[0] or None, self.schema, roads, connection))
+                sources = _remote_sources(database.reach(), addresses, tickets)
+            self._parts.append(Partition(shard, group, nodes[0] or None, self.schema, sources, connection))
 
     def __len__(self) -> int:
         return len(self._parts)
@@ -189,7 +189,9 @@ def close_named(connection: Connection, name: str) -> None:
         connection.cursor().execute(statement_of(Verb.CLOSE, name))
 
 
-def _roads(reach: Reach, addresses: Sequence[str | None], tickets: Sequence[str]) -> list[_Road]:
+def _remote_sources(
+    reach: SessionFactory, addresses: Sequence[str | None], tickets: Sequence[str]
+) -> list[_Source]:
     """Return a source for each node, then fallbacks through the connection's URL, which may be the only way in."""
     direct = [_AtServer(reach, *one) for one in zip(addresses, tickets, strict=True) if one[0] is not None]
     return [*direct, *(_AtServer(reach, None, ticket) for ticket in dict.fromkeys(tickets))]
@@ -197,7 +199,7 @@ def _roads(reach: Reach, addresses: Sequence[str | None], tickets: Sequence[str]
 
 @dataclass(frozen=True, slots=True)
 class _AtServer:
-    reach: Reach
+    reach: SessionFactory
     address: str | None
     ticket: str
 

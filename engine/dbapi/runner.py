@@ -1,7 +1,7 @@
 """This module passes a connection's statements to its session.
 
 It serializes calls across threads, and begins transactions when `autocommit` is off. For several statements in one
-string, it returns the result of the last one that has rows. `fetching.py` reads the rows.
+string, it returns the result of the last one that has rows. `fetch_methods.py` reads the rows.
 """
 
 from __future__ import annotations
@@ -25,15 +25,15 @@ from ..parser.split import several_statements
 from ..parser.statement import Statement
 from ..types import Parameters, quote_identifier
 from .executemany import run_many
+from .frame_registry import NO_ROWS, FrameRegistry, Frames, no_frame
 from .functions import Functions
-from .lending import NO_ROWS, Frames, Lender, no_frame
 from .registered import check_targets, ended_by
 from .sessions import AnySession
 from .variables import is_frame, is_relation
 
 _READS = frozenset({StatementKind.QUERY, StatementKind.EXPLAIN})
-_CHANGES = DML | {StatementKind.PREPARED, StatementKind.LOCK, StatementKind.ROW_LOCKS}
-_DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
+_WRITES = DML | {StatementKind.PREPARED, StatementKind.LOCK, StatementKind.ROW_LOCKS}
+_DDL_KINDS = DDL | {StatementKind.MATERIALIZED}
 
 
 Message = tuple[type[Warning], Warning]
@@ -56,34 +56,34 @@ class Runner:
         """This is true if the open transaction began implicitly and has not written anything yet."""
         self.inline: Inline | None = None
         self.functions = Functions(session)
-        self._lender = Lender(session)
+        self._frame_registry = FrameRegistry(session)
 
     def transact(self, sql: str, messages: list[Message]) -> None:
         """Run a transaction control statement, and replace `messages` with its notices."""
         messages.clear()
-        self._lender.take_back()
+        self._frame_registry.take_back()
         self.session.execute(sql)
         messages += _messages(self.session.take_notices())
 
     def capture(self, sql: str) -> dict[str, Any]:
         """Return the caller's frames and relations, registered or not, that a statement names. Raises errors.Error."""
         with self.lock:
-            return self._lender.capture(sql)
+            return self._frame_registry.capture(sql)
 
     def register(self, name: str, frame: object) -> None:
         """Register a frame or relation under a name for all later statements. Raises errors.Error."""
         with self.lock:
-            self._lender.register(_checked(name), frame)
+            self._frame_registry.register(_checked(name), frame)
 
     def create_view(self, name: str, relation: object, *, replace: bool) -> None:
         """Register a relation as a view, under a name that no table or view has. Raises errors.Error."""
         with self.lock:
-            self._lender.create_view(name, relation, replace=replace)
+            self._frame_registry.create_view(name, relation, replace=replace)
 
     def unregister(self, name: str) -> None:
         """Remove the registration of a name, if any. Raises errors.Error."""
         with self.lock:
-            self._lender.unregister(_checked(name))
+            self._frame_registry.unregister(_checked(name))
 
     def append(self, table: str, frame: object, *, by_name: bool = False) -> int:
         """Insert a frame into `table`, given as SQL, and return the row count. Raises errors.Error."""
@@ -112,7 +112,7 @@ class Runner:
 
         `frames` is used instead of the caller's variables to resolve names. `arrow` is passed to the session.
         """
-        sql, parameters = _checked(sql), _given(parameters)
+        sql, parameters = _checked(sql), _normalize_parameters(parameters)
         with self.lock:
             several = several_statements(sql)
             if not several:
@@ -121,14 +121,14 @@ class Runner:
             for statement in several[:-1]:
                 result = self._run_one(statement.text, statement.start, None, messages, frames)
                 if result.columns:
-                    _read_out(with_rows)
+                    _drain(with_rows)
                     with_rows = result
                     result.keep(BATCH_ROWS)
                     result.check()
             last = self._run_one(several[-1].text, several[-1].start, parameters, messages, frames, arrow)
             if with_rows is not None and not last.columns:
                 return with_rows
-            _read_out(with_rows)
+            _drain(with_rows)
             return last
 
     def run_around(
@@ -136,7 +136,7 @@ class Runner:
     ) -> Result:
         """Run the statement `around(query)`, with the frames that the query names. Raises errors.Error."""
         with self.lock:
-            query, parameters = self._prepared(_checked(query), _given(parameters), None)
+            query, parameters = self._prepared(_checked(query), _normalize_parameters(parameters), None)
             result = self.session.execute(around(query), parameters)
             messages += _messages(self.session.take_notices())
             return result
@@ -151,7 +151,7 @@ class Runner:
         arrow: WantsArrow | None = None,
     ) -> Result:
         """Run one statement, beginning a transaction if needed. `offset` is its position in the user's SQL."""
-        relations = self._lender.relations
+        relations = self._frame_registry.relations
         try:
             ended = ended_by(Statement(sql), relations) if relations else None
             if ended is not None and Statement(sql).kind is StatementKind.DROP:
@@ -169,54 +169,54 @@ class Runner:
             self.functions.run_once(sql, result)
         if notices := self.session.take_notices():
             messages += _messages(notices)
-        if self._lender.lent and not result.streaming:
+        if self._frame_registry.lent and not result.streaming:
             with suppress(Error):  # The statement has succeeded; the next one tries again.
-                self._lender.take_back()  # Do it now, because a copy takes memory.
+                self._frame_registry.take_back()  # Do it now, because a copy takes memory.
         return result
 
     def _prepared(self, sql: str, parameters: Parameters, frames: Frames | None) -> tuple[str, Parameters]:
         """Set up a statement's transaction and frames, and return the SQL and parameters to run."""
-        if self._lender.lent:
-            self._lender.take_back()
-        if self._lender.relations:
-            check_targets(Statement(sql), self._lender.relations)
+        if self._frame_registry.lent:
+            self._frame_registry.take_back()
+        if self._frame_registry.relations:
+            check_targets(Statement(sql), self._frame_registry.relations)
         if frames is None:
-            frames = self._lender.capture(sql)
+            frames = self._frame_registry.capture(sql)
         if frames and self.inline is not None:
             sql, parameters, frames = self.inline(sql, parameters, dict(frames))
         if self.functions.owners:
-            self.functions.check_not_kept(sql)
+            self.functions.reject_permanent_use(sql)
         if not self.autocommit:
-            self._before(sql)
-        return self._lender.lend(sql, frames) if frames else sql, parameters
+            self._adjust_transaction(sql)
+        return self._frame_registry.lend(sql, frames) if frames else sql, parameters
 
     def run_many(self, sql: str, seq_of_parameters: Iterable[Parameters], messages: list[Message]) -> Result:
         """Run a statement for each set of parameters in a transaction. The result has the total row count."""
         if not isinstance(seq_of_parameters, Iterable):
             raise _no_parameters(seq_of_parameters)
-        sql, sets = _checked(sql), [_given(parameters) for parameters in seq_of_parameters]
+        sql, sets = _checked(sql), [_normalize_parameters(parameters) for parameters in seq_of_parameters]
         with self.lock:
             sql, _ = self._prepared(sql, None, None)
-            is_atomic = self.session.in_transaction or classify(sql).kind not in _CHANGES
+            is_atomic = self.session.in_transaction or classify(sql).kind not in _WRITES
             count = run_many(self.session, sql, sets, is_atomic=is_atomic)
             messages += _messages(self.session.take_notices())
         return Result((), "", rowcount=count)
 
-    def _before(self, sql: str) -> None:
+    def _adjust_transaction(self, sql: str) -> None:
         """With `autocommit` off, begin a transaction for a statement, or commit an implicit read-only one before
         DDL."""
         kind = classify(sql).kind
         if not self.session.in_transaction:
-            if kind in _READS or kind in _CHANGES:
+            if kind in _READS or kind in _WRITES:
                 self.session.execute("BEGIN")
                 self.begun = kind in _READS
-        elif kind in _DEFINITIONS and self.begun:
+        elif kind in _DDL_KINDS and self.begun:
             self.session.execute("COMMIT")  # The transaction has only read.
         elif kind not in _READS:
             self.begun = False
 
 
-def _read_out(result: Result | None) -> None:
+def _drain(result: Result | None) -> None:
     """Drain a discarded result, since any of its rows may raise an error or advance a sequence."""
     if result is not None:
         with closing(result):
@@ -236,7 +236,7 @@ def _checked(sql: str) -> str:
     return sql
 
 
-def _given(parameters: Parameters) -> Parameters:
+def _normalize_parameters(parameters: Parameters) -> Parameters:
     """Normalize parameters to a list, a dict, or None if empty. Raises ProgrammingError (22023) for other types."""
     if parameters is None:
         return None

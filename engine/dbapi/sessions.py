@@ -37,7 +37,7 @@ class AnySession(Protocol):
         *,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Run one statement, which can read `rows` as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        """Run one statement, which can read `rows` as `storage.rows.INPUT_ROWS`. Raises errors.Error."""
         ...
 
     def undefined(self, names: Sequence[str]) -> list[str]:

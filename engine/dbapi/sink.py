@@ -29,7 +29,7 @@ from .partitions import close_named
 
 if TYPE_CHECKING:
     from .connection import Connection
-    from .partitions import Reach
+    from .partitions import SessionFactory
     from .sessions import AnySession
 
 OnConflict = Literal["error", "ignore", "replace"]
@@ -151,7 +151,7 @@ class Sink:
 class _AtServer:
     """This class stages rows on the connection's node, whose `address` is None if unknown."""
 
-    reach: Reach
+    reach: SessionFactory
     address: str | None
     name: str
 

@@ -28,9 +28,9 @@ from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.lexer import significant
 from ..parser.names import name_at
-from ..parser.subscribe import GOES_ON, LEADING, RowKind, Subscribe, written
+from ..parser.subscribe import LEADING, RESUME_DETAIL_PREFIX, RowKind, Subscribe, format_table_name
 from ..types import Row, quote_string
-from .exceptions import named
+from .exceptions import with_duckdb_class
 
 if TYPE_CHECKING:
     from .connection import Connection
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 _POSITION, _TIME, _TRANSACTION, _TABLE, _KIND = range(len(LEADING))
 _ENDS = (RowKind.COMMIT, RowKind.PROGRESS)
 _AGAIN_S = 0.25
-_PASSING = ("08001", "08006", "40003", "53300", "57P03", "58030")
+_TRANSIENT_SQLSTATES = ("08001", "08006", "40003", "53300", "57P03", "58030")
 """These transient SQLSTATEs mean that a server or store is down, or that a lost connection still holds its slot."""
 
 
@@ -94,7 +94,7 @@ class Subscription:
         self._result: Result | None = None
         self._columns: dict[str | None, list[tuple[int, str]]] = {}
         self._current: Transaction | None = None
-        self._had = 0
+        self._received = 0
         """This counts the rows of the current transaction that have been read."""
         self._failure: Error | None = None
         self._is_closed = threading.Event()
@@ -103,7 +103,7 @@ class Subscription:
             self._ahead = self._read()
         except BaseException as error:
             self.close()
-            raise named(error) if isinstance(error, Error) else error from None
+            raise with_duckdb_class(error) if isinstance(error, Error) else error from None
 
     def __iter__(self) -> Iterator[Transaction]:
         return self
@@ -148,12 +148,14 @@ class Subscription:
                 yield Change(table, kind, None, values)
             following = self._row()
             if following is None:
-                raise named(InterfaceError("the subscription was closed in the middle of a transaction"))
+                raise with_duckdb_class(
+                    InterfaceError("the subscription was closed in the middle of a transaction")
+                )
             row = following
         self._ended(row)
 
     def _ended(self, mark: Row) -> None:
-        self.position, self._had = mark[_POSITION], 0
+        self.position, self._received = mark[_POSITION], 0
         self._asked = replace(self._asked, position=self.position, with_snapshot=False)
 
     def _row(self) -> Row | None:
@@ -165,14 +167,14 @@ class Subscription:
             try:
                 if gives_up_at is not None:
                     self._connect()
-                    self._pass_over()
+                    self._skip_received()
                 return self._read()
             except Error as error:
                 self._hang_up()
                 gives_up_at = gives_up_at or time.monotonic() + self._patience_s
                 if self._is_closed.is_set():
                     break
-                if not _may_pass(error) or time.monotonic() >= gives_up_at:
+                if not _is_transient(error) or time.monotonic() >= gives_up_at:
                     self._fail(error)
                     raise
                 self._is_closed.wait(_AGAIN_S)
@@ -184,19 +186,19 @@ class Subscription:
     def _read(self) -> Row | None:
         row = None if self._result is None else self._result.fetchone()
         if row is not None and row[_KIND] not in _ENDS:
-            self._had += 1
-            if row[_KIND] == RowKind.SNAPSHOT and self._had == 1:
+            self._received += 1
+            if row[_KIND] == RowKind.SNAPSHOT and self._received == 1:
                 self._asked = replace(self._asked, position=row[_POSITION])
         return row
 
-    def _pass_over(self) -> None:
+    def _skip_received(self) -> None:
         """Skip the rows that were received before the connection was lost."""
-        had, self._had = self._had, 0
+        had, self._received = self._received, 0
         try:
-            while self._had < had and self._read() is not None:
+            while self._received < had and self._read() is not None:
                 pass
         finally:
-            self._had = had
+            self._received = had
 
     def _connect(self) -> None:
         self._connection = connection = self._parent.duplicate()
@@ -214,9 +216,9 @@ class Subscription:
             connection.close()
 
     def _fail(self, error: Error) -> None:
-        self._failure = named(error)
+        self._failure = with_duckdb_class(error)
         self._hang_up()
-        if error.detail is not None and error.detail.startswith(GOES_ON):
+        if error.detail is not None and error.detail.startswith(RESUME_DETAIL_PREFIX):
             self.position_behind = error.detail.split("'")[1]
 
 
@@ -248,9 +250,9 @@ def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[
     found: dict[str | None, list[tuple[int, str]]] = {}
     for at, name in list(enumerate(names))[len(LEADING) :]:
         *table, column = names_in([name])[0] if tables > 1 else [name]
-        found.setdefault(written(table) or None, []).append((at, column))
+        found.setdefault(format_table_name(table) or None, []).append((at, column))
     return found
 
 
-def _may_pass(error: Error) -> bool:
-    return isinstance(error, OperationalError) and (error.retryable or error.sqlstate in _PASSING)
+def _is_transient(error: Error) -> bool:
+    return isinstance(error, OperationalError) and (error.retryable or error.sqlstate in _TRANSIENT_SQLSTATES)

@@ -1,8 +1,8 @@
 """This module finds the caller's Python variables that a statement's table names may refer to.
 
 A statement that names no such variable costs only a cache lookup or a text scan, and is not parsed. Only DB-API
-connections use this module, so a server never inspects its own variables. `lending.py` gives precedence to a table of
-the same name.
+connections use this module, so a server never inspects its own variables. `frame_registry.py` gives precedence to a
+table of the same name.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import Any
 from ..parser.classify import DML, StatementKind, classify
 from ..parser.lexer import significant
 from ..parser.names import folded
-from ..parser.references import Sort, references
+from ..parser.references import ReferenceKind, references
 from ..parser.target import name_of_target
 
 _BEFORE_TABLES = ("from", "using", "table", "pivot", "desc", "summarize", "show", "copy")
@@ -40,11 +40,11 @@ _NEVER_FRAMES = frozenset({type(None), bool, int, float, str, bytes, type, type(
 def named_in(sql: str) -> dict[str, Any]:
     """Return the caller's frames and relations that `sql` names as tables, searching locals and then globals."""
     words = _words(sql) if len(sql) <= _SHORT_CHARACTERS else _variables_in(sql)
-    found = callers(words) if words else {}
+    found = caller_variables(words) if words else {}
     return {name: found[name] for name in sources(sql) if name in found} if found else found
 
 
-def callers(names: Iterable[str]) -> dict[str, Any]:
+def caller_variables(names: Iterable[str]) -> dict[str, Any]:
     """Return the caller's variables with these names that are frames or relations. Locals shadow globals."""
     frame = _caller()
     if frame is None:
@@ -74,7 +74,7 @@ def _sources(sql: str) -> tuple[str, ...]:
     names = [
         one
         for one in references(lexemes).names
-        if one.sort is Sort.RELATION and len(one.name) == 1 and not one.is_parent
+        if one.sort is ReferenceKind.RELATION and len(one.name) == 1 and not one.is_parent
     ]
     target = name_of_target(sql) or ("",)
     if kind in DML:
@@ -134,7 +134,7 @@ def _variables_in(sql: str) -> list[str]:
     frame = _caller()
     if frame is None:
         return []
-    names = [name for name in callers([*_local_names(frame), *frame.f_globals]) if name in sql]
+    names = [name for name in caller_variables([*_local_names(frame), *frame.f_globals]) if name in sql]
     rows = _PLAIN_ROWS.match(sql) if names else None
     if rows is None:
         return names

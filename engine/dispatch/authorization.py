@@ -17,7 +17,7 @@ from ..executor.translations import is_outdated
 from ..executor.uncommitted_ddl import uncommitted_access, wait_for_ddl
 from ..gateway.results.result import Result
 from ..node_requests import Call, DataVersion, Handover
-from ..parser import nesting
+from ..parser import nesting_limits
 from ..parser.statement import Statement
 from ..storage import duck
 from ..types import Parameters
@@ -76,7 +76,7 @@ def apply_policies(
 
 def _check(context: Context, statement: Statement) -> None:
     """Raise errors.Error if a statement nests too deeply to process in time, or the client lacks privileges."""
-    nesting.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
+    nesting_limits.check(statement.written, lambda sql: duck.parse(context.connections.gateway, sql))
     permission.admit(context, statement)
 
 

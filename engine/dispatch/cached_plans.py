@@ -20,7 +20,7 @@ from ..cache import BoundedCache
 from ..commands import transactions
 from ..errors import Error
 from ..executor.layout_changes import MovedError
-from ..executor.remote.failover_wait import is_refusal
+from ..executor.remote.failover_wait import is_no_primary_error
 from ..executor.remote.session import primary_changed
 from ..executor.used_tables import reach_of
 from ..gateway.results.result import Result
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
 
 _CAPACITY = 128
 _LONGEST_TEXT = 16_384
-_REPEATED = frozenset({"40001", "25P02", "57P03"})
+_RETRIED_SQLSTATES = frozenset({"40001", "25P02", "57P03"})
 """A failover or DuckDB restart ends an autocommit write with these SQLSTATEs. The pipeline then reroutes it."""
 
 
@@ -173,10 +173,10 @@ class CachedPlans:
         except MovedError:
             return None
         except Error as error:
-            if is_alone and is_local and error.is_undone and error.sqlstate in _REPEATED:
+            if is_alone and is_local and error.is_undone and error.sqlstate in _RETRIED_SQLSTATES:
                 return None
             yield BLOCKING
-            failure = primary_changed() if is_local and is_refusal(error) else error
+            failure = primary_changed() if is_local and is_no_primary_error(error) else error
             raise abort_for(context, Statement(plan.sql), failure) or failure from None
         except BaseException as error:
             abort_for(context, Statement(plan.sql), error)
@@ -195,7 +195,7 @@ class CachedPlans:
             and context.security.local_in in (None, context.connections.transactions.current)
             and context.switches is None
             and (context.group_sessions is None or not context.group_sessions.holds_snapshot)
-            and context.noted_in is None
+            and context.temporaries_recorded_in is None
             and not (context.kept or context.temporaries or context.on_commit or context.has_own_state)
             and not context.client.is_reader
         )

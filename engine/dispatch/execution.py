@@ -16,10 +16,10 @@ from ..executor.context import Context, Handler
 from ..executor.dml import changes, temporary
 from ..executor.privileges import permission
 from ..executor.queries import queries
-from ..executor.queries.own_rows import seeing_own
+from ..executor.queries.own_rows import run_with_own_writes
 from ..executor.settings import on_commit
 from ..gateway.results.result import Result
-from ..gateway.setting_macros import as_written, reading_own
+from ..gateway.setting_macros import as_written, rewrite_current_setting
 from ..monitoring.recorder import recording
 from ..parser.classify import CREATE_OBJECT, StatementKind
 from ..parser.fingerprint import without_terminator
@@ -38,7 +38,7 @@ _MAY_NAME = CREATE_OBJECT | {
     StatementKind.ATTACHMENT,
     StatementKind.FILES,
 }
-_OF_NAMES = frozenset({StatementKind.DROP, StatementKind.ALTER})
+_DROP_OR_ALTER = frozenset({StatementKind.DROP, StatementKind.ALTER})
 _NEVER_FAST = frozenset({"SET", "CREATE", "DROP", "ALTER"})
 _OFTEN_FAST = frozenset({"SELECT", "INSERT", "UPDATE", "DELETE", "WITH", "FROM"})
 """These statements are not classified until their shape has been looked up."""
@@ -64,14 +64,14 @@ def execute(context: Context, statement: Statement, parameters: Parameters) -> R
     sql = statement.written
     if statement.verb not in _OFTEN_FAST and statement.kind is StatementKind.TRANSACTION:
         return _control_transaction(context, statement, parameters)
-    is_hidden = bool(context.temporaries) and temporary.hides(context, sql)
+    is_hidden = bool(context.temporaries) and temporary.shadows_table(context, sql)
     if not is_hidden:
         known = _fast_path(context, statement, parameters)
         if known is not None:
             return known
     else:
         _spill(context)
-        if (spelled := temporary.spelled_out(context, statement)) is not None:
+        if (spelled := temporary.qualify_temporaries(context, statement)) is not None:
             statement, is_hidden = spelled, False
     if statement.kind is StatementKind.EMPTY:
         return Result((), "")
@@ -90,11 +90,11 @@ def _control_transaction(context: Context, statement: Statement, parameters: Par
     with recording(context.execution):
         result = transact(context, statement, parameters)
     if context.has_named:
-        _note_names(context)
+        _invalidate_names(context)
     return result
 
 
-def _note_names(context: Context) -> None:
+def _invalidate_names(context: Context) -> None:
     """Start a new names epoch, since an object outside the catalog may have been created, dropped or rolled back."""
     context.gateway.names_epoch = object()
     context.has_named = context.connections.transactions.explicit is not None
@@ -146,7 +146,7 @@ def _general_path(
     context.gateway.show_archive_settings()
     if statement.is_temporary or "setseed" in statement.text.lower():
         context.has_own_state = True
-    answered = settings.shown(context, statement) or utility.called(context, statement)
+    answered = settings.shown(context, statement) or utility.run_special_call(context, statement)
     if answered is not None:
         return answered
     call = _call_with_files if statement.names_files else _call_handler
@@ -156,10 +156,10 @@ def _general_path(
         )
     else:
         result = call(context, statement, parameters, is_hidden=is_hidden)
-    if statement.is_temporary or (context.temporaries and statement.kind in _OF_NAMES):
-        temporary.note_temporaries(context)
+    if statement.is_temporary or (context.temporaries and statement.kind in _DROP_OR_ALTER):
+        temporary.record_temporaries(context)
     if statement.kind in _MAY_NAME:
-        _note_names(context)
+        _invalidate_names(context)
     return result
 
 
@@ -176,7 +176,7 @@ def _may_read_rows(context: Context, statement: Statement) -> bool:
         return not statement.reads_nothing
     if system_tables_in(sql):  # Monitoring must not cause flushes.
         return context.names.may_occur_in(sql)
-    return changes.has_changes_within(context, statement)
+    return changes.has_dml_ctes(context, statement)
 
 
 def _copies_from_views(context: Context, statement: Statement) -> bool:
@@ -202,27 +202,27 @@ def _call_handler(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
     """Run a statement by its kind. `is_hidden` means that a temporary table may shadow a table that it names."""
-    if changes.has_changes_within(context, statement):
+    if changes.has_dml_ctes(context, statement):
         rest = partial(_call_handler, is_hidden=is_hidden)
-        return changes.change_within(context, statement, parameters, partial(distribute, rest, context))
-    reading = statement.in_words(reading_own(statement.text))
+        return changes.run_dml_ctes(context, statement, parameters, partial(distribute, rest, context))
+    reading = statement.with_text(rewrite_current_setting(statement.text))
 
     def run() -> Result:
         hidden = temporary.run_hidden(context, reading, parameters) if is_hidden else None
         if hidden is not None:
             return hidden
-        with permission.owning(context, statement), recording(context.execution):
+        with permission.assign_ownership(context, statement), recording(context.execution):
             return HANDLERS[statement.kind](context, reading, parameters)
 
     copies = statement.kind is StatementKind.COPY_TO or (
         statement.kind is StatementKind.CREATE_TABLE and statement.is_temporary
     )
     snapshots = context.connections.snapshots
-    snapshot = snapshots.overlaid if _copies_from_views(context, statement) else snapshots.one_moment
+    snapshot = snapshots.overlaid if _copies_from_views(context, statement) else snapshots.consistent_snapshot
     with snapshot() if copies else nullcontext():
         whole = partial(changes.with_native_changes, context, reading, run)
         result = (
-            seeing_own(context, reading.text, whole)
+            run_with_own_writes(context, reading.text, whole)
             if is_hidden or statement.kind in _OVER_VIEWS
             else whole()
         )

@@ -70,9 +70,9 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
 
 
 def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    from ..commands.ddl.drawn_columns import drawn_column
+    from ..commands.ddl.column_backfill import backfill_steps
 
-    add = drawn_column(context, statement)
+    add = backfill_steps(context, statement)
     return definitions.define(context, statement, parameters) if add is None else add()
 
 

@@ -69,5 +69,5 @@ class OpenResults:
         elif context.has_own_state or context.connections.transactions.current is not None:
             result.move(context.gateway.scratch.path)
         else:
-            result.take(context.connections.give_away(source))
+            result.take(context.connections.detach_connection(source))
             self._aside = (*map(weakref.ref, self.aside()), weakref.ref(result))

@@ -14,7 +14,7 @@ from ..executor.context import Context
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
 from ..storage.error_monitor import OUT_OF_MEMORY
-from ..storage.rows import HANDED_IN
+from ..storage.rows import INPUT_ROWS
 
 RETRY_S, RETRY_CPU_S = 30.0, 0.5
 """Retries stop after this much elapsed or CPU time, since a statement that has worked longer may be the cause."""
@@ -28,7 +28,7 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         return False
     gateway, running = context.gateway, interruption.current()
     # The statement may have left index blocks in the pool.
-    has_more_room = gateway.transactions.memory.adjust()
+    has_more_memory = gateway.transactions.memory.adjust()
     if (
         running is None
         or running.was_decided
@@ -36,7 +36,7 @@ def may_retry(context: Context, statement: Statement, error: Error) -> bool:
         or not (is_repeatable(context, statement) or _is_cheap_setting(context, statement))
     ):
         return False
-    if has_more_room:
+    if has_more_memory:
         return True
     has_rivals = any(one is not running and one.is_executing for one in gateway.sessions.statements())
     if not has_rivals or running.cpu_s > RETRY_CPU_S or time.monotonic() - running.began_s > RETRY_S:
@@ -54,7 +54,7 @@ def _is_cheap_setting(context: Context, statement: Statement) -> bool:
 
 def is_repeatable(context: Context, statement: Statement) -> bool:
     """Return whether a statement can be rerun: it is an autocommit query or DML, and reads no one-shot input."""
-    reads_once = HANDED_IN in statement.written or bool(context.borrowed) or statement.names_files
+    reads_once = INPUT_ROWS in statement.written or bool(context.borrowed) or statement.names_files
     return (
         statement.kind in _REPEATABLE and not reads_once and context.connections.transactions.current is None
     )

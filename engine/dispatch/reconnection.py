@@ -66,7 +66,7 @@ class Reconnection:
             waiting.leave()
             waiting.end()
         self.has_lost_temporaries |= bool(context.temporaries - context.borrowed or context.has_own_macros)
-        context.temporaries, context.on_commit, context.noted_in = frozenset(), {}, None
+        context.temporaries, context.on_commit, context.temporaries_recorded_in = frozenset(), {}, None
         context.has_own_macros, context.moved_rows = False, None
 
     def _connect(self, generation: int) -> int:

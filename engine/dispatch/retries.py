@@ -26,7 +26,7 @@ def retry(proceed: Handler, context: Context, statement: Statement, parameters: 
             except layout_changes.OutdatedTranslationError:
                 raise
             except layout_changes.MovedError:
-                interruption.go_on()
+                interruption.allow_cancel()
             except OperationalError as error:
                 if outer is not None or not out_of_memory.may_retry(context, statement, error):
                     raise

@@ -15,7 +15,7 @@ from ..gateway.results.result import Result
 from ..node_requests import HasWaiters
 from ..parser.classify import StatementKind
 from ..parser.enums import parse_alter_type
-from ..parser.locking import may_lock_rows
+from ..parser.locks import may_lock_rows
 from ..parser.statement import Statement
 from ..types import Column, Parameters
 from .handlers import HANDLERS
@@ -34,7 +34,7 @@ def intercept(proceed: Handler, context: Context, statement: Statement, paramete
         if isinstance(context.request, HasWaiters):
             waits = context.gateway.transactions.locks.has_waiters
             return Result([Column("has_waiters", "BOOLEAN")], "SELECT", rows=[(waits,)], rowcount=1)
-        statement = fragments.recognized(context, statement)
+        statement = fragments.classify_fragment(context, statement)
     return proceed(context, statement, parameters)
 
 
@@ -57,7 +57,9 @@ def follow_dependents(
 
         return alter_type(context, *altered)
     run_it = partial(proceed, context, statement, parameters)
-    result = dependencies.guarded(context, statement, run_it) if dependencies.are_kept(context) else run_it()
+    result = (
+        dependencies.guarded(context, statement, run_it) if dependencies.are_enforced(context) else run_it()
+    )
     if context.search_path is not None and statement.kind is StatementKind.DROP:
         paths.leave_dropped(context, statement)
     return result

@@ -16,7 +16,7 @@ from ..executor.remote.read_consistency import catch_up
 from ..gateway.results.result import Result
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
-from ..storage.rows import HANDED_IN
+from ..storage.rows import INPUT_ROWS
 from ..types import Parameters
 
 if TYPE_CHECKING:
@@ -90,13 +90,13 @@ def _route_in_cluster(
             hand_over_for(context, cluster, statement)
         return forwarding.run(context, cluster, statement, parameters, proceed)
     except OperationalError as error:
-        if error.reason_code is not Reason.NOW_DISTRIBUTED or HANDED_IN in statement.written:
+        if error.reason_code is not Reason.NOW_DISTRIBUTED or INPUT_ROWS in statement.written:
             raise
         context.at_primary.forget_definitions()
         catch_up(context)
         raise layout_changes.MovedError from None
     except ProgrammingError as error:
-        is_alone = context.connections.transactions.explicit is None and HANDED_IN not in statement.written
+        is_alone = context.connections.transactions.explicit is None and INPUT_ROWS not in statement.written
         if error.sqlstate != "42P01" or not is_alone:
             raise
         catch_up(context)
@@ -110,6 +110,6 @@ def _is_for_groups(context: Context, statement: Statement) -> bool:
     """Return whether this node coordinates the statement itself, on distributed tables."""
     if not context.gateway.catalog.grouped and context.group_sessions is None:
         return False
-    from ..cluster.distributed.routing import is_for_groups
+    from ..cluster.distributed.routing import is_coordinated_here
 
-    return is_for_groups(context, statement)
+    return is_coordinated_here(context, statement)

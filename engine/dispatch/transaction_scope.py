@@ -10,7 +10,7 @@ from ..executor import layout_changes
 from ..executor.context import Context, Handler
 from ..executor.dml import temporary
 from ..executor.privileges import permission
-from ..executor.remote.failover_wait import TURN_S
+from ..executor.remote.failover_wait import ATTEMPT_WAIT_S
 from ..gateway.results.result import Result
 from ..gateway.services.access_control import LOST
 from ..parser.consistency import Consistency
@@ -26,7 +26,7 @@ def join_transaction(
     """Take or check the transaction's snapshot, and abort the transaction if the statement or its result fails."""
     own = context.connections.transactions
     try:
-        temporary.keep_up(context)
+        temporary.refresh_temporaries(context)
         if own.explicit is None or own.explicit.state is State.ACTIVE:
             context.security.prepare_for(statement.written)
         _take_group_snapshot(context, statement)
@@ -87,13 +87,13 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
         from ..gateway.constraints import violations  # Imported lazily: constraint violations are rare.
 
         with suppress(Error):
-            violations.tell(context.gateway, statement.written, error)
+            violations.annotate_violation(context.gateway, statement.written, error)
     if isinstance(error, IntegrityError):
         permission.hide_values(context, error)
     if isinstance(error, Error) and error.sqlstate == "57P03" and context.gateway.catalog.grouped:
-        from ..cluster.distributed.names.unavailable_shards import tell_missing
+        from ..cluster.distributed.names.unavailable_shards import add_missing_shards
 
-        tell_missing(context, statement, error)
+        add_missing_shards(context, statement, error)
     if isinstance(error, SerializationError) and _has_lost_user(context):
         return OperationalError(LOST, sqlstate="57P01")
     if isinstance(error, RecursionError):
@@ -102,7 +102,7 @@ def _explain(context: Context, statement: Statement, error: BaseException) -> Er
             sqlstate="54001",
             hint="Put long lists into a table, or split the statement.",
         )
-    return admin_commands.better(statement.written, error)
+    return admin_commands.suggest_command(statement.written, error)
 
 
 def _has_lost_user(context: Context) -> bool:
@@ -111,5 +111,5 @@ def _has_lost_user(context: Context) -> bool:
     if cluster is None or cluster.is_primary or not context.client.identity:
         return False
     with suppress(Error):
-        cluster.wait_readable(Consistency.STRONG, TURN_S, only_definitions=True)
+        cluster.wait_readable(Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
     return context.gateway.access.is_lost(context.client)

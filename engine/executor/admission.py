@@ -23,7 +23,7 @@ from ..parser.fingerprint import fingerprint
 from ..parser.isolation import Isolation
 from ..parser.row_sources import outer_equalities, row_sources
 from ..parser.statement import Statement
-from ..storage.rows import HANDED_IN
+from ..storage.rows import INPUT_ROWS
 from .context import Context
 from .layout_changes import MovedError
 
@@ -34,7 +34,7 @@ _MAY_SCAN = _LOADS | {
 }
 _HAS_SOURCE = regex(r"(?i)\b(?:from|update|using|table|copy|pivot|unpivot|summarize)\b")
 _SYSTEM_PREFIXES = (
-    HANDED_IN,
+    INPUT_ROWS,
     "duckraft",
     "__duckraft",
     "information_schema",

@@ -6,8 +6,8 @@ import re
 
 from ..catalog.model import Catalog
 from ..lazy import dataclass
-from ..parser.sequences import draws
-from ..parser.text_cache import by_text
+from ..parser.sequences import may_advance_sequence
+from ..parser.text_cache import cached_by_text
 
 _WORD = re.compile(r"\w+")
 
@@ -40,7 +40,8 @@ class CatalogNames:
         while found := {
             one.name.lower()
             for one in definitions
-            if one.name.lower() not in drawing and (draws(one.sql) or drawing & words_of(one.sql))
+            if one.name.lower() not in drawing
+            and (may_advance_sequence(one.sql) or drawing & words_of(one.sql))
         }:
             drawing |= found
         are_plain = all(_WORD.fullmatch(name) for name in relations)
@@ -48,7 +49,7 @@ class CatalogNames:
 
     def may_draw(self, sql: str) -> bool:
         """Return whether a text may draw from a sequence, itself or through a view or macro."""
-        return draws(sql) or bool(self.drawing and self.drawing & words_of(sql))
+        return may_advance_sequence(sql) or bool(self.drawing and self.drawing & words_of(sql))
 
     def may_occur_in(self, sql: str) -> bool:
         """Return whether a text may name a table, view or macro of the database."""
@@ -59,6 +60,6 @@ class CatalogNames:
         )
 
 
-@by_text
+@cached_by_text
 def words_of(text: str) -> frozenset[str]:
     return frozenset(_WORD.findall(text.lower()))

@@ -12,7 +12,7 @@ from ..cache import BoundedCache
 from ..gateway.binder import GatewayBinder
 from ..gateway.collations import Collations
 from ..gateway.connections import SessionConnections
-from ..gateway.connections.parsed import ParsedTexts
+from ..gateway.connections.parse_cache import ParseCache
 from ..gateway.connections.transaction_limits import TransactionLimits
 from ..gateway.gateway import Gateway
 from ..gateway.services.sessions import Client
@@ -21,12 +21,12 @@ from ..node_requests import Execute, Hint, Request
 from ..parser.dialect import Dialect
 from ..parser.isolation import Isolation
 from ..parser.statement import Statement
-from ..parser.text_cache import by_text
+from ..parser.text_cache import cached_by_text
 from ..settings import REVOCABLE_READS
 from ..transactions.locks import Resource
 from . import layout_changes
 from .catalog_names import CatalogNames
-from .remote.primary_session import AtPrimary
+from .remote.primary_session import PrimaryConnection
 from .remote.read_consistency import ReadConsistency
 from .settings.security_settings import SecuritySettings
 
@@ -39,7 +39,7 @@ if TYPE_CHECKING:
     from ..planner.plan import Plan
     from ..planner.tier import Tier
     from ..storage.buffered import RowBuffer
-    from ..transactions.commit_holds import Hold
+    from ..transactions.commit_pauses import CommitPause
     from ..transactions.transaction import Transaction
     from ..types import Parameters
     from .prepared_statements import Prepared
@@ -52,7 +52,7 @@ Handler = Callable[["Context", Statement, "Parameters"], "Result"]
 """A handler runs one statement of a session, and raises errors.Error."""
 
 _BOUND_PLANS = 128
-_statement = by_text(Statement)
+_statement = cached_by_text(Statement)
 
 
 class GroupDdl(Protocol):
@@ -73,7 +73,7 @@ class Context:
     Client and statements:
     - `client` is the client that it serves, and `execution` the monitor's record of the running statement.
     - `dialect` and `search_path` (None if unset) apply to the client's SQL. Handlers get DuckDB SQL that depends on
-      neither. `as_meant` does the same conversion for SQL that is nested in a statement.
+      neither. `translate_nested` does the same conversion for SQL that is nested in a statement.
     - `prepared` has its prepared statements by folded name.
     - `partitions` has the cleanups of its open partitions and sinks by name.
 
@@ -136,16 +136,16 @@ class Context:
             before_commit=gateway.sequences.settle,
             settings_version=lambda: gateway.settings_version,
         )
-        self.at_primary = AtPrimary()
+        self.at_primary = PrimaryConnection()
         self.group_sessions: GroupSessions | None = None
-        self.held_commits: Hold | None = None
+        self.held_commits: CommitPause | None = None
         self.reads = ReadConsistency()
         self.limits = TransactionLimits(self.connections.transactions, self._give_up)
-        self.parsed = ParsedTexts(gateway)
+        self.parsed = ParseCache(gateway)
         self.collations = Collations(partial(self.connections.reader, None), lambda: gateway.catalog.grouped)
         self.binder = GatewayBinder(
             lambda: self.connections.gateway,
-            self.connections.trying,
+            self.connections.probe_connection,
             self.collations.has,
             lambda: gateway.catalog.definitions,
             self._has_more_functions,
@@ -159,7 +159,7 @@ class Context:
         self.borrowed: frozenset[str] = frozenset()
         self.temporaries: frozenset[str] = frozenset()
         self.on_commit: dict[str, tuple[str, Transaction | None]] = {}
-        self.noted_in: Transaction | None = None
+        self.temporaries_recorded_in: Transaction | None = None
         """This transaction was open when the temporary objects were last recorded."""
         self.binding = "auto"
         self.catalog_version: int | None = None
@@ -190,7 +190,7 @@ class Context:
         self.file_copies: list[Path] = []
         """These directories hold the session's copies of input files; see `commands/files/input_files.py`."""
         self.partitions: dict[str, ExitStack] = {}
-        self.as_meant: Callable[[str], str] = str
+        self.translate_nested: Callable[[str], str] = str
         self.to_bind: Callable[[str], str] = str
         """The session sets this function, which finishes translating SQL whose types the dialect asks for."""
         self.wants_arrow: WantsArrow | None = None
@@ -203,7 +203,7 @@ class Context:
     def _follow_transactions(self) -> None:
         self.connections.transactions.check_layout = partial(layout_changes.check, self)
         self.connections.transactions.check_version = partial(layout_changes.check_version, self)
-        self.connections.transactions.on_read_lock = self._note_read_lock
+        self.connections.transactions.on_read_lock = self._on_read_lock
 
     def _give_up(self) -> None:
         """Abandon the remote parts of a transaction that was aborted from outside."""
@@ -211,7 +211,7 @@ class Context:
         if self.group_sessions is not None:
             self.group_sessions.give_up()
 
-    def _note_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
+    def _on_read_lock(self, transaction: Transaction, resource: Resource, table: Table | None) -> None:
         """Make a read lock revocable if requested, or if the user may not write the table (for the catalog, any
         table)."""
         may_write = self.gateway.access.may_write(self.client, None if table is None else table.key)

@@ -9,7 +9,7 @@ from __future__ import annotations
 from ..errors import Reason, SerializationError
 from ..parser.statement import Statement
 from .context import Context
-from .layout_changes import ABOUT_ROWS
+from .layout_changes import ROW_STATEMENTS
 
 SETTING = "duckraft_catalog_version"
 SWITCHES = "duckraft_switches"
@@ -21,7 +21,11 @@ def check(context: Context, statement: Statement) -> None:
     transaction."""
     catalog = context.gateway.catalog
     version, switches = catalog.version, context.switches
-    if switches is not None and catalog.resharding.switch not in switches and statement.kind in ABOUT_ROWS:
+    if (
+        switches is not None
+        and catalog.resharding.switch not in switches
+        and statement.kind in ROW_STATEMENTS
+    ):
         raise SerializationError(
             "this replica and the requesting node have different table layouts",
             hint="Retry the statement.",
@@ -31,7 +35,7 @@ def check(context: Context, statement: Statement) -> None:
     begins = context.connections.transactions.explicit is None and statement.text.startswith(
         ("BEGIN", "HOLD")
     )
-    if begins or statement.kind in ABOUT_ROWS:
+    if begins or statement.kind in ROW_STATEMENTS:
         raise SerializationError(
             "definitions have changed",
             detail=f"The version of the catalog is {version}",

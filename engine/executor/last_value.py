@@ -11,14 +11,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..errors import NotSupportedError, OperationalError
-from ..gateway.columns import drawing_defaults
-from ..gateway.connections.reach import sayer
+from ..gateway.columns import sequence_defaults
+from ..gateway.connections.referenced_names import name_matcher
 from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import StatementKind
 from ..parser.statement import Statement
 from .context import Context
-from .layout_changes import ABOUT_ROWS
+from .layout_changes import ROW_STATEMENTS
 
 PLACEHOLDER = "CAST(NULL /* duckraft lastval */ AS BIGINT)"
 """`lastval()` is translated to this expression. It can be described, and is replaced on each execution."""
@@ -37,7 +37,7 @@ def with_value(context: Context, sql: str) -> str:
     """Return the statement with the session's value for each placeholder. Raises errors.Error."""
     statement = Statement(sql)
     if (
-        statement.kind not in ABOUT_ROWS
+        statement.kind not in ROW_STATEMENTS
         or _calls_sequence(context, sql)
         or _uses_defaults(context, statement)
     ):
@@ -89,14 +89,14 @@ def _calls_sequence(context: Context, sql: str) -> bool:
     """Return whether SQL may advance a sequence, also through a view, a macro or an opaque temporary object."""
     if not (context.has_own_state or context.gateway.sequences.may_draw(sql)):
         return False
-    says = sayer(sql, context.gateway.catalog)
+    says = name_matcher(sql, context.gateway.catalog)
     return says("nextval") or says("setval") or any(map(says, context.temporaries))
 
 
 def _uses_defaults(context: Context, statement: Statement) -> bool:
     kind = statement.kind
     table = context.gateway.find_placed(statement.target or ("",)) if kind in _MAY_USE_DEFAULTS else None
-    if table is None or not drawing_defaults(context.gateway, table, ()):
+    if table is None or not sequence_defaults(context.gateway, table, ()):
         return False
     if kind is StatementKind.MERGE or "DEFAULT" in statement.keywords:
         return True
@@ -106,4 +106,4 @@ def _uses_defaults(context: Context, statement: Statement) -> bool:
     parts = inserted or statement.copy_from
     if parts is None or (inserted is not None and inserted.by_name):
         return True
-    return parts.columns is not None and bool(drawing_defaults(context.gateway, table, parts.columns))
+    return parts.columns is not None and bool(sequence_defaults(context.gateway, table, parts.columns))

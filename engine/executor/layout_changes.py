@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING
 
 from ..catalog.triggers import triggers_of
 from ..errors import OperationalError, SerializationError
-from ..gateway.connections.reach import reached
+from ..gateway.connections.referenced_names import reachable_tables
 from ..node_requests import Call
 from ..parser.classify import DML, ROW_WRITES, StatementKind
 from ..retry import attempts
-from ..storage.rows import HANDED_IN
+from ..storage.rows import INPUT_ROWS
 from .translations import is_outdated
 
 if TYPE_CHECKING:
@@ -30,16 +30,16 @@ _WAIT_S = 30.0
 """A switch is brief, but a failover in the middle of one takes several seconds."""
 _STEP_S = 0.002
 
-_OF_NO_TABLE = frozenset(
+_USES_NO_TABLE = frozenset(
     {
         *(StatementKind.ADMIN, StatementKind.TRANSACTION, StatementKind.EMPTY),
         *(StatementKind.SHOW_CATALOG, StatementKind.PARTITIONS, StatementKind.SUBSCRIBE),
         StatementKind.MATERIALIZED,
     }
 )
-_OF_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
+_MAY_USE_ANY_TABLE = frozenset({StatementKind.DROP, StatementKind.COMMENT, StatementKind.FILES})
 """These statements may affect a table without naming it: through its index, its schema or the whole database."""
-ABOUT_ROWS = ROW_WRITES | {
+ROW_STATEMENTS = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
     StatementKind.LOCK,
@@ -84,7 +84,7 @@ def check(context: Context) -> None:
     if context.begun is None or context.begun[0] == catalog.resharding.layout:
         return
     layout, statement = context.begun
-    if statement.kind in _OF_NO_TABLE:
+    if statement.kind in _USES_NO_TABLE:
         return
     # Another node's statement may be about a table that has left this group.
     is_fenced = context.catalog_version not in (None, catalog.version) or (
@@ -105,7 +105,7 @@ def check_version(context: Context) -> None:
         raise MovedError
     if context.begun is not None and context.catalog_version not in (None, context.gateway.catalog.version):
         statement = context.begun[1]
-        if statement.kind in ABOUT_ROWS and HANDED_IN not in statement.written:
+        if statement.kind in ROW_STATEMENTS and INPUT_ROWS not in statement.written:
             raise MovedError
 
 
@@ -136,12 +136,14 @@ def _closed(context: Context, catalog: Catalog) -> list[Table]:
 
 def _used(context: Context, statement: Statement, catalog: Catalog, tables: list[Table]) -> list[Table]:
     """Return the `tables` that a statement may use."""
-    if not tables or statement.kind in _OF_NO_TABLE:
+    if not tables or statement.kind in _USES_NO_TABLE:
         return []
-    if statement.kind in _OF_ANY_TABLE or context.has_own_macros or context.temporaries:
+    if statement.kind in _MAY_USE_ANY_TABLE or context.has_own_macros or context.temporaries:
         return tables
     if isinstance(context.request, Call):  # The request's text does not name its table.
         return tables
     if statement.kind in DML:  # Foreign keys make DML read and write other tables.
-        return [table for table in tables if reached(statement.text, catalog, catalog.linked_with(table))]
-    return reached(statement.text, catalog, tables)
+        return [
+            table for table in tables if reachable_tables(statement.text, catalog, catalog.linked_with(table))
+        ]
+    return reachable_tables(statement.text, catalog, tables)

@@ -15,14 +15,14 @@ from typing import Any
 from ..admin.system_tables.population import fill_system_tables
 from ..catalog.model import Catalog
 from ..errors import ProgrammingError
-from ..gateway.composed import Composed, at_position, execute
+from ..gateway.composed import ComposedSql, at_position, execute
 from ..gateway.results.result import Result
 from ..lazy import dataclass
 from ..parser.classify import StatementKind
 from ..parser.dialect import Dialect
 from ..parser.fingerprint import number_parameters
 from ..parser.lexer import Kind, Lexeme, first_word, scan, significant
-from ..parser.locking import without_row_locks
+from ..parser.locks import without_row_locks
 from ..parser.prepared import PreparedCommand, parse_prepared
 from ..parser.statement import Statement
 from ..parser.target import name_of_target
@@ -41,7 +41,7 @@ _JUDGED, _ARGUMENTS = "duckraft_judged", "duckraft_arguments"
 _QUERIES = frozenset(
     {StatementKind.QUERY, StatementKind.ROW_LOCKS, StatementKind.SHOW_CATALOG, StatementKind.COPY_TO}
 )
-_CHANGES = frozenset(
+_WRITES = frozenset(
     {
         StatementKind.INSERT,
         StatementKind.UPDATE,
@@ -91,22 +91,24 @@ def prepare(context: Context, command: PreparedCommand) -> Result:
     """Run `PREPARE name AS statement`. Raises errors.Error if the statement is invalid."""
     body, start = command.body, command.body_start
     kind = Statement(body).kind
-    if kind not in _QUERIES | _CHANGES or first_word(body) == "CALL":
+    if kind not in _QUERIES | _WRITES or first_word(body) == "CALL":
         word = f"{kind.value.upper().replace(' ', '_')}_STATEMENT"
         raise ProgrammingError(f"{word} is not a preparable statement", sqlstate="42601", position=start + 1)
     fill_system_tables(context.gateway, body)
     numbered = number_parameters(body)
     types = (
-        None if kind is StatementKind.SHOW_CATALOG else _judge(context, without_row_locks(body), start, kind)
+        None
+        if kind is StatementKind.SHOW_CATALOG
+        else _validate(context, without_row_locks(body), start, kind)
     )
     found = (lexeme.text[1:] for lexeme in scan(numbered) if lexeme.kind is Kind.PARAMETER)
     made = Prepared(command.name, numbered, tuple(dict.fromkeys(found)), types)
     context.prepared = {**context.prepared, command.key: made}
-    _list(context)
+    _publish(context)
     return Result((), "PREPARE")
 
 
-def note_source(context: Context, source: str, catalog: Catalog) -> None:
+def record_source(context: Context, source: str, catalog: Catalog) -> None:
     """Record the client's text of the PREPARE that has just run, and the catalog from before its translation."""
     name = significant(source)[1].identifier.lower()
     if name in context.prepared:
@@ -175,7 +177,7 @@ def _bind(
     ]
     duck.execute(connection, f"PREPARE {_ARGUMENTS} AS SELECT {', '.join(asked) or '1'}")
     try:
-        given = Composed(((f"EXECUTE {_ARGUMENTS}", None), (command.body, command.body_start)))
+        given = ComposedSql(((f"EXECUTE {_ARGUMENTS}", None), (command.body, command.body_start)))
         row = duck.guarded(execute(connection, given, parameters).fetchall)[0]
     finally:
         duck.clean_up(connection, f"DEALLOCATE {_ARGUMENTS}")
@@ -185,7 +187,7 @@ def _bind(
     for index, known in enumerate(prepared.parameters):
         value, kind, text = row[3 * index : 3 * index + 3]
         arguments[known] = value
-        if _is_kept_by_python(value, kind, text):
+        if _round_trips(value, kind, text):
             values[known] = value
         else:
             constant = "NULL" if text is None else quote_string(text)
@@ -198,7 +200,7 @@ def _bind(
     return statement, values, arguments
 
 
-def _is_kept_by_python(value: Any, kind: str, text: str | None) -> bool:
+def _round_trips(value: Any, kind: str, text: str | None) -> bool:
     """Return whether a DuckDB value survives a round trip through Python."""
     if text is None:
         return kind == '"NULL"'  # Python's None has no type.
@@ -232,7 +234,9 @@ def _plain_values(lexemes: Sequence[Lexeme]) -> list[Any] | None:
     return values
 
 
-def unfolded(context: Context, sql: str, start: int, parameters: Parameters) -> tuple[str, Parameters] | None:
+def expand_explained_execute(
+    context: Context, sql: str, start: int, parameters: Parameters
+) -> tuple[str, Parameters] | None:
     """Expand the EXECUTE at offset `start` of an EXPLAIN into its SQL and parameters. Return None for other SQL."""
     if first_word(sql[start:]) != "EXECUTE":
         return None
@@ -248,17 +252,17 @@ def deallocate(context: Context, command: PreparedCommand) -> Result:
         context.prepared = {}
     else:
         context.prepared = {known: kept for known, kept in context.prepared.items() if known != command.key}
-    _list(context)
+    _publish(context)
     return Result((), "DEALLOCATE")
 
 
-def _judge(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
+def _validate(context: Context, body: str, start: int, kind: StatementKind) -> tuple[str, ...] | None:
     """Validate a statement with DuckDB's PREPARE, on a shard if it writes a table, and return its result types."""
     connections = context.connections
     body = bindable(context, with_rowids(context, as_queries(body)), kind)
-    shard = shard_of_target(context, body) if kind in _CHANGES else None
+    shard = shard_of_target(context, body) if kind in _WRITES else None
     connection = connections.gateway if shard is None else connections.shard(shard)
-    execute(connection, Composed(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
+    execute(connection, ComposedSql(((f"PREPARE {_JUDGED} AS ", None), (body, start))))
     types = duck.rows(
         connection,
         "SELECT result_types FROM system.main.duckdb_prepared_statements() WHERE name = $1",
@@ -286,7 +290,7 @@ def _with_literal(statement: str, parameter: str, literal: str) -> str:
     return "".join(pieces) + statement[position:]
 
 
-def _list(context: Context) -> None:
+def _publish(context: Context) -> None:
     """Publish the session's prepared statements to `duckdb_prepared_statements()`."""
     listed = [
         {

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..gateway.connections.reach import reached
+from ..gateway.connections.referenced_names import reachable_tables
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
@@ -42,7 +42,7 @@ def is_outdated(context: Context, statement: Statement) -> bool:
     changed = [
         one for one in now.listed_tables() if one.key in owners or one != before.listed_table(*one.key)
     ]
-    return statement.written == translated.text and bool(reached(translated.text, now, changed))
+    return statement.written == translated.text and bool(reachable_tables(translated.text, now, changed))
 
 
 @contextmanager

@@ -28,7 +28,7 @@ from ..errors import (
     ProgrammingError,
     SerializationError,
 )
-from ..gateway.connections.reach import reached, sayer
+from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import check_not_redefined
 from ..gateway.mentions import Mention, mentions
 from ..gateway.participants.markers import is_coordinator
@@ -36,7 +36,7 @@ from ..gateway.results.result import Result
 from ..lazy import regex
 from ..parser.classify import ROW_WRITES, StatementKind
 from ..parser.statement import Statement
-from ..storage.rows import HANDED_IN
+from ..storage.rows import INPUT_ROWS
 from ..transactions.transaction import State, Transaction
 from ..transactions.transactions import is_table_lock
 from ..types import Parameters
@@ -70,13 +70,13 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
     try:
         result = proceed(context, statement, parameters)
     except DeadlockError:
-        if own.current is None and _has_given_way(context, statement):
+        if own.current is None and _lost_deadlock_to_ddl(context, statement):
             raise MovedError from None
         raise
     except ProgrammingError:
         # An object may be missing because it was being rolled back, or is newer than the snapshot.
         _check_not_redefined(context, statement)
-        if statement.kind is StatementKind.QUERY and _was_overtaken(context, statement, catalog):
+        if statement.kind is StatementKind.QUERY and _raced_with_ddl(context, statement, catalog):
             raise MovedError from None
         raise
     if catalogs.in_force is not catalog and statement.kind is StatementKind.QUERY:
@@ -85,7 +85,7 @@ def wait_for_ddl(proceed: Handler, context: Context, statement: Statement, param
         except SerializationError:
             result.close()
             raise
-    if catalogs.uncommitted_version > catalog.version and _was_overtaken(context, statement, catalog):
+    if catalogs.uncommitted_version > catalog.version and _raced_with_ddl(context, statement, catalog):
         result.close()
         if statement.kind is StatementKind.QUERY:
             raise MovedError
@@ -136,12 +136,12 @@ def _check_not_redefined(context: Context, statement: Statement) -> None:
         check_not_redefined(transaction, partial(uses_of, context, statement))
 
 
-def _has_given_way(context: Context, statement: Statement) -> bool:
+def _lost_deadlock_to_ddl(context: Context, statement: Statement) -> bool:
     """Return whether an autocommit write was a deadlock victim only because of its table lock, and can be retried.
 
     It waited for rows of a transaction that then ran DDL, which waited for the table's writers.
     """
-    if statement.kind not in ROW_WRITES or HANDED_IN in statement.written:
+    if statement.kind not in ROW_WRITES or INPUT_ROWS in statement.written:
         return False
     last = context.connections.transactions.shared.locks.deadlocks()
     return any(
@@ -159,7 +159,7 @@ def _with_causes(catalog: Catalog, tables: Set[Key]) -> set[Key]:
         if {key.on_delete, key.on_update} - {"NO ACTION", "RESTRICT"}
     ]
     for trigger in (one for one in catalog.definitions if one.kind == "TRIGGER"):
-        named = [table.key for table in reached(trigger.sql, catalog, catalog.listed_tables())]
+        named = [table.key for table in reachable_tables(trigger.sql, catalog, catalog.listed_tables())]
         reaching += product(named, named)
     found = set(tables)
     while more := {cause for cause, effect in reaching if effect in found} - found:
@@ -175,7 +175,7 @@ def _wait(context: Context, statement: Statement) -> Catalog:
         names = names | uncommitted_access(context, catalog)
         if statement.object_kind != "TASK" and not used_names(context, statement, names):
             break
-        _check_is_there(context, statement, catalog)
+        _check_exists(context, statement, catalog)
         _wait_for_next(context, catalog, began_at)
     return catalog
 
@@ -185,7 +185,7 @@ def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
     if (
         catalog.uncommitted is None
         or not context.client.current_user
-        or context.gateway.access.may_everything(context.client)
+        or context.gateway.access.is_unrestricted(context.client)
     ):
         return set()
     before, now = catalog.uncommitted.levels[0].before.access, catalog.access
@@ -203,7 +203,7 @@ def uncommitted_access(context: Context, catalog: Catalog) -> set[str]:
 def _wait_for_next(context: Context, catalog: Catalog, began_at: float) -> None:
     """Wait until the uncommitted DDL in `catalog` may have ended. Raises errors.Error."""
     gateway, own = context.gateway, context.connections.transactions
-    while not gateway.makes_changes:
+    while not gateway.accepts_writes:
         if gateway.catalog is not catalog:
             return
         if own.lock_timeout_s is not None and time.monotonic() - began_at > own.lock_timeout_s:
@@ -243,13 +243,13 @@ def _only_reads(statement: Statement) -> bool:
     return statement.kind in _READS or statement.is_temporary
 
 
-def _was_overtaken(context: Context, statement: Statement, begun: Catalog) -> bool:
+def _raced_with_ddl(context: Context, statement: Statement, begun: Catalog) -> bool:
     """Return whether a statement without table locks may have read the effects of uncommitted DDL."""
     catalogs, current = context.gateway.catalogs, context.connections.transactions.current
     now = catalogs.in_force
     if catalogs.uncommitted_version <= begun.version:
         return False
-    if not _only_reads(statement) or (current is not None and not current.isolation.sees_anew):
+    if not _only_reads(statement) or (current is not None and not current.isolation.has_statement_snapshots):
         return False
     renewed = {table.name for table in now.ready_tables() if table.version > begun.version}
     gone = {table.name for table in begun.ready_tables() if now.table(*table.key) is None}
@@ -268,19 +268,19 @@ def used_names(context: Context, statement: Statement, names: Iterable[str]) -> 
     text = with_foreign_texts(context, text)
     if "histogram" in text.lower() and "getvariable" in text.lower():
         return sorted(names)
-    says = sayer(text, context.gateway.catalog)
+    says = name_matcher(text, context.gateway.catalog)
     return sorted(filter(says, names))
 
 
 def _mentioned(context: Context, statement: Statement) -> list[Mention]:
     """Return the objects that a query mentions, or nothing for other statements or if DuckDB cannot parse it."""
     if statement.kind is StatementKind.QUERY:
-        with suppress(Error), context.gateway.asking(about_rows=False) as connection:
+        with suppress(Error), context.gateway.internal_connection(about_rows=False) as connection:
             return mentions(connection, [statement.text])[0]
     return []
 
 
-def _check_is_there(context: Context, statement: Statement, catalog: Catalog) -> None:
+def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> None:
     """Raise ProgrammingError if a statement uses a table or view whose creation is not yet committed."""
     gateway, before = context.gateway, catalog.uncommitted and catalog.uncommitted.levels[0].before
     new = _relations(catalog) - _relations(before or catalog)

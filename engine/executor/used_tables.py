@@ -14,16 +14,16 @@ from typing import TYPE_CHECKING
 from ..catalog.model import Catalog, Definition
 from ..catalog.triggers import triggers_of
 from ..catalog.uncommitted import Key
-from ..gateway.connections.reach import reached, sayer
+from ..gateway.connections.referenced_names import name_matcher, reachable_tables
 from ..gateway.connections.table_locks import Uses
 from ..gateway.home import HOME
 from ..gateway.participants.markers import NUMBERED
 from ..lazy import dataclass, regex
 from ..node_requests import Hint
 from ..parser.classify import DML, StatementKind
-from ..parser.locking import LockTable
+from ..parser.locks import LockTable
 from ..parser.mentions import references_in
-from ..parser.references import Sort
+from ..parser.references import ReferenceKind
 from ..parser.statement import Statement
 from ..storage import duck
 
@@ -183,7 +183,9 @@ def _reach(objects: _Objects, first: Key) -> Reach:
         bodies = [trigger.definition.sql for trigger in triggers if trigger.table[1:] == key]
         fired += [_named(objects, body, {}) for body in bodies]
         more = [child for child, link in children if {link.on_delete, link.on_update} - _PASSIVE]
-        more += [used.key for body in bodies for used in reached(body, objects.catalog, tables.values())]
+        more += [
+            used.key for body in bodies for used in reachable_tables(body, objects.catalog, tables.values())
+        ]
         written += [other for other in dict.fromkeys(more) if other not in written]
         # A default may draw from a sequence.
         has_steps |= bool(bodies) or any(
@@ -203,14 +205,14 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
         for one in found.names:
             *qualifiers, name = (part.lower() for part in one.name)
             more += [(own[name], "main")] if name in own else []
-            if text is sql and one.sort is Sort.RELATION and not qualifiers and name in temporaries:
+            if text is sql and one.sort is ReferenceKind.RELATION and not qualifiers and name in temporaries:
                 continue
             # Inside a view or macro, a bare name may mean an object of its own schema.
             schemas = {home, "main"} if qualifiers in ([], [HOME]) else {qualifiers[-1]}
             keys = {(schema, name) for schema in schemas}
-            if one.sort is Sort.RELATION:
+            if one.sort is ReferenceKind.RELATION:
                 read |= keys & objects.tables.keys()
-            elif one.sort is Sort.SEQUENCE:
+            elif one.sort is ReferenceKind.SEQUENCE:
                 called |= keys & objects.sequences
             for definition in objects.definitions.get(name, ()):
                 if _is_meant(definition, one.sort, schemas):
@@ -220,12 +222,12 @@ def _named(objects: _Objects, sql: str, own: Mapping[str, str], temporaries: Ite
     return Uses(read, called=called)
 
 
-def _is_meant(definition: Definition, sort: Sort, schemas: set[str]) -> bool:
+def _is_meant(definition: Definition, sort: ReferenceKind, schemas: set[str]) -> bool:
     """Return whether a name may refer to `definition`. A function's qualifier may be a column, as in `x.f()`."""
-    if sort is Sort.FUNCTION:
+    if sort is ReferenceKind.FUNCTION:
         return definition.kind.startswith("MACRO")
     return (
-        definition.kind == {Sort.RELATION: "VIEW", Sort.TYPE: "TYPE"}.get(sort)
+        definition.kind == {ReferenceKind.RELATION: "VIEW", ReferenceKind.TYPE: "TYPE"}.get(sort)
         and definition.key[1] in schemas
     )
 
@@ -233,7 +235,7 @@ def _is_meant(definition: Definition, sort: Sort, schemas: set[str]) -> bool:
 def _in_text(context: Context, objects: _Objects, sql: str) -> Uses:
     """Return the tables whose names occur anywhere in a text, or in the attached views and macros that it may use."""
     text = with_foreign_texts(context, sql)
-    return Uses({table.key for table in reached(text, objects.catalog, objects.tables.values())})
+    return Uses({table.key for table in reachable_tables(text, objects.catalog, objects.tables.values())})
 
 
 def with_foreign_texts(context: Context, text: str) -> str:
@@ -241,13 +243,13 @@ def with_foreign_texts(context: Context, text: str) -> str:
     waiting = list(context.connections.transactions.definitions.temporary_texts.items())
     if context.gateway.has_foreign_functions:
         # Avoid the session's connection, which the statement's result may occupy.
-        with context.gateway.asking(about_rows=False) as connection:
+        with context.gateway.internal_connection(about_rows=False) as connection:
             waiting += duck.rows(
                 connection,
                 f"SELECT view_name, sql FROM system.main.duckdb_views() WHERE {_IS_FOREIGN} UNION ALL SELECT"
                 f" function_name, macro_definition FROM system.main.duckdb_functions() WHERE {_IS_FOREIGN}",
             )
-    while used := [one for one in waiting if sayer(text, context.gateway.catalog)(one[0])]:
+    while used := [one for one in waiting if name_matcher(text, context.gateway.catalog)(one[0])]:
         text = "\n".join([text, *(sql for _, sql in used)])
         waiting = [one for one in waiting if one not in used]
     return text

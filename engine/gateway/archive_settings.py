@@ -1,17 +1,17 @@
 """This module defines the SQL names of the archive settings, and parses and formats their values.
 
-`catalog/archiving.py` stores them, and `admin/commands/backups.py` has the statements that change them.
+`catalog/archive_settings.py` stores them, and `admin/commands/backups.py` has the statements that change them.
 """
 
 from __future__ import annotations
 
 import os
 
-from ..catalog.archiving import ArchiveSettings
+from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.capture import capture_setting, streamed_keys
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..parser.durations import shown
+from ..parser.durations import format_duration
 
 _LONGEST_S = 100 * 365 * 86_400
 
@@ -33,7 +33,7 @@ class ArchiveSetting:
     def text(self, settings: ArchiveSettings) -> str:
         """Return the setting's value as SHOW displays it."""
         value = getattr(settings, self.field)
-        return value if isinstance(value, str) else shown(round(value * 1000))
+        return value if isinstance(value, str) else format_duration(round(value * 1000))
 
     def value(self, text: str | None) -> str | float:
         """Parse a value for the setting's field, or return the default for None. Raises ProgrammingError (22023)."""
@@ -58,7 +58,7 @@ class ArchiveSetting:
         return span_s
 
 
-OF_ARCHIVE = {
+ARCHIVE_SETTINGS = {
     setting.name: setting
     for setting in (
         ArchiveSetting("archive", "location", "a directory, `s3://…`", "Archive location"),
@@ -78,4 +78,4 @@ OF_ARCHIVE = {
 
 def texts_of(settings: ArchiveSettings) -> dict[str, str]:
     """Return the displayed values of all archive settings, by name."""
-    return {name: setting.text(settings) for name, setting in OF_ARCHIVE.items()}
+    return {name: setting.text(settings) for name, setting in ARCHIVE_SETTINGS.items()}

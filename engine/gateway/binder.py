@@ -24,7 +24,7 @@ _T = TypeVar("_T")
 
 _PLACES = frozenset({"query_location", "query_location_length", "location"})
 
-_OF_PARTS = {
+_DATE_PART_FUNCTIONS = {
     "date_trunc": "date_trunc",
     "datetrunc": "date_trunc",
     "date_diff": "date_diff",
@@ -132,7 +132,7 @@ class GatewayBinder:
 
     def describe(self, sql: str) -> tuple[Column, ...] | None:
         """Return the names and types of a query's columns, or None if it does not bind."""
-        rows = _unless_wrong(lambda: self._try(f"DESCRIBE {sql}"))
+        rows = _none_on_error(lambda: self._try(f"DESCRIBE {sql}"))
         return None if rows is None else tuple(Column(str(row[0]), str(row[1])) for row in rows)
 
     def functions(self) -> Mapping[str, Function]:
@@ -152,21 +152,22 @@ class GatewayBinder:
         The comparison ignores source positions, the spelling of an interval, a date part or IS NOT NULL, the case of a
         type name, and which alias of a function is used.
         """
-        tree, anew = self._tree(one), self._tree(other)
-        if tree is None or anew is None:
+        tree, other_tree = self._tree(one), self._tree(other)
+        if tree is None or other_tree is None:
             return False
         return bool(
-            tree == anew or _renamed(tree, self._first_names()) == _renamed(anew, self._first_names())
+            tree == other_tree
+            or _renamed(tree, self._canonical_names()) == _renamed(other_tree, self._canonical_names())
         )
 
     def counts(self, sql: str) -> tuple[int, ...] | None:
         """Return the single row of a sampling query, or None if the query fails."""
-        rows = _unless_wrong(lambda: self._try(sql))
+        rows = _none_on_error(lambda: self._try(sql))
         return None if rows is None else rows[0]
 
     def estimated_rows(self, sql: str, counted: Counted | None = None) -> int | None:
         """Estimate a query's row count, or return None if DuckDB cannot. The planner's `Binder` describes `counted`."""
-        rows = _unless_wrong(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))
+        rows = _none_on_error(lambda: self._try(f"EXPLAIN (FORMAT json) {sql}"))
         guess = None if rows is None else _estimate(json.loads(rows[0][1])[0])
         if guess is None or counted is None:
             return guess
@@ -174,10 +175,10 @@ class GatewayBinder:
         return round(self._estimate.rows)
 
     def _tree(self, sql: str) -> Any:
-        tree = _unless_wrong(lambda: duck.syntax_tree(self._ask(), sql))
-        return None if tree is None or tree["error"] else _without_places(tree)
+        tree = _none_on_error(lambda: duck.syntax_tree(self._ask(), sql))
+        return None if tree is None or tree["error"] else _without_positions(tree)
 
-    def _first_names(self) -> Mapping[str, str]:
+    def _canonical_names(self) -> Mapping[str, str]:
         """Return a map from function aliases to their canonical names."""
         if self._aliases is None:
             self._aliases = dict(self._ask_about_functions(_ALIASES))
@@ -191,7 +192,7 @@ class GatewayBinder:
         return _about_built_in[question]
 
 
-def _unless_wrong(ask: Callable[[], _T]) -> _T | None:
+def _none_on_error(ask: Callable[[], _T]) -> _T | None:
     """Return the result of `ask`, or None if DuckDB rejects the query. Raises QueryCanceledError."""
     try:
         return ask()
@@ -203,40 +204,40 @@ def _unless_wrong(ask: Callable[[], _T]) -> _T | None:
 
 def _estimate(operator: dict[str, Any]) -> int | None:
     """Return an operator's estimated row count. A union has none, so its children's estimates are summed."""
-    told = operator["extra_info"].get("Estimated Cardinality")
-    if told is not None:
-        return int(told)
+    cardinality = operator["extra_info"].get("Estimated Cardinality")
+    if cardinality is not None:
+        return int(cardinality)
     parts = [_estimate(child) for child in operator["children"]]
     known = [part for part in parts if part is not None]
     return sum(known) if known and len(known) == len(parts) else None
 
 
-def _without_places(value: Any) -> Any:
+def _without_positions(value: Any) -> Any:
     if isinstance(value, dict):
         if value.get("kind") in ("INTEGER", "STRING") and "text" in value:
             # `INTERVAL 90 DAY` and `INTERVAL '90' DAY` are the same interval; sqlglot writes the second for the first.
             return value["text"]
-        return {key: _without_places(inner) for key, inner in value.items() if key not in _PLACES}
+        return {key: _without_positions(inner) for key, inner in value.items() if key not in _PLACES}
     if isinstance(value, list):
-        return [_without_places(inner) for inner in value]
+        return [_without_positions(inner) for inner in value]
     return value
 
 
-def _renamed(value: Any, first_names: Mapping[str, str]) -> Any:
+def _renamed(value: Any, canonical_names: Mapping[str, str]) -> Any:
     if isinstance(value, dict):
-        renamed = {key: _renamed(inner, first_names) for key, inner in value.items()}
+        renamed = {key: _renamed(inner, canonical_names) for key, inner in value.items()}
         name = str(value.get("function_name"))
-        first = _OF_PARTS.get(name) or first_names.get(name)
+        first = _DATE_PART_FUNCTIONS.get(name) or canonical_names.get(name)
         if first is not None and value.get("qualified_name") == {"path": [name]}:
             renamed["function_name"] = first
             renamed["qualified_name"] = {"path": [first]}
-        if name in _OF_PARTS and value["arguments"]:
+        if name in _DATE_PART_FUNCTIONS and value["arguments"]:
             part = renamed["arguments"][0]["expression"]
             if isinstance(part.get("literal"), str):
                 part["literal"] = part["literal"].lower()
         return _respelled(renamed)
     if isinstance(value, list):
-        return [_renamed(inner, first_names) for inner in value]
+        return [_renamed(inner, canonical_names) for inner in value]
     return value
 
 

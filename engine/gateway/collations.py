@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Mapping
 from contextlib import AbstractContextManager
 
-from ..catalog.model import GroupedTable, Table
+from ..catalog.model import DistributedTable, Table
 from ..storage import duck
 from .shards.definitions import text_of
 
@@ -28,7 +28,7 @@ class Collations:
     def __init__(
         self,
         reader: Callable[[], AbstractContextManager[duck.Connection]],
-        grouped: Callable[[], Mapping[tuple[str, str], GroupedTable]] = dict,
+        grouped: Callable[[], Mapping[tuple[str, str], DistributedTable]] = dict,
     ) -> None:
         self._grouped = grouped
         self._reader = reader
@@ -37,18 +37,18 @@ class Collations:
     def has(self, table: Table) -> bool:
         """Return whether any column of the table has a collation."""
         if (grouped := self._grouped().get(table.key)) is not None:
-            return any(map(_names_one, grouped.made_by))
+            return any(map(_has_collate, grouped.made_by))
         known = self._known.get(table.key)
         if known is not None and known[0] == table.version:
             return known[1]
         with self._reader() as connection:
             text = text_of(connection, table) or ""
-        found = _names_one(text)
+        found = _has_collate(text)
         self._known[table.key] = (table.version, found)
         return found
 
 
-def _names_one(definition: str) -> bool:
+def _has_collate(definition: str) -> bool:
     return (
         _COLLATE.search(definition) is not None and _COLLATE.search(_QUOTED.sub("", definition)) is not None
     )

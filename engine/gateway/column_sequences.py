@@ -18,7 +18,7 @@ _DRAWS = re.compile(r"nextval\('(?:[^']|'')*'\)")
 _REMEMBERED_TABLES = 4096
 
 
-class _Drawn:
+class _SequenceNameCache:
     """This class caches the sequence names of each table's columns until the table changes. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
@@ -34,7 +34,7 @@ class _Drawn:
         return known[1]
 
     def _read(self, table: Table) -> dict[str, tuple[str, ...]]:
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             defaults, _ = defaults_and_generated(connection, defining_table(table))
         texts = {folded(column): at_gateway(default or "") for column, default in defaults.items()}
         return {
@@ -47,14 +47,14 @@ class _Drawn:
 
 def column_sequences(gateway: Gateway, table: Table) -> dict[str, Sequence]:
     """Return the sequence of each auto-increment column, by folded column name. Raises errors.Error."""
-    names = gateway.shared(_Drawn).of(table)
+    names = gateway.shared(_SequenceNameCache).of(table)
     found = {
         column: gateway.catalog.sequence(*gateway.schema_and_name(name)) for column, name in names.items()
     }
     return {column: sequence for column, sequence in found.items() if sequence is not None}
 
 
-def sparing_shared(gateway: Gateway, catalog: Catalog, dropped: Several[Table]) -> Catalog:
+def disown_shared_sequences(gateway: Gateway, catalog: Catalog, dropped: Several[Table]) -> Catalog:
     """Return the catalog in which the `dropped` tables no longer own any sequence that another table uses."""
     keys = {table.key for table in dropped}
     if not any(sequence.owner in keys for sequence in catalog.sequences):

@@ -13,7 +13,7 @@ from dataclasses import replace
 from ..catalog.model import Table
 from ..errors import ProgrammingError
 from ..lazy import dataclass
-from ..parser.sequences import at_gateway, draws
+from ..parser.sequences import at_gateway, may_advance_sequence
 from ..storage import duck
 from ..storage.table_info import generated_columns
 from ..types import Column, quote_identifier
@@ -37,7 +37,7 @@ class Insertable:
 
 
 @dataclass(frozen=True, slots=True)
-class Described:
+class TableColumns:
     """This has the insertable columns of a table, and the expressions of its generated columns by name."""
 
     insertable: tuple[Insertable, ...]
@@ -61,7 +61,7 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
     return list(described_columns(gateway, table).insertable)
 
 
-def described_columns(gateway: Gateway, table: Table) -> Described:
+def described_columns(gateway: Gateway, table: Table) -> TableColumns:
     """Describe all columns of a local or distributed table."""
     catalog = gateway.placed
     if (
@@ -70,7 +70,7 @@ def described_columns(gateway: Gateway, table: Table) -> Described:
         or catalog.tables.get(table.key) is not table
     ):
         return _described(gateway, table)
-    kept = gateway.shared(_Kept)
+    kept = gateway.shared(_ColumnCache)
     if kept.known[0] is not catalog.tables:
         kept.known = (catalog.tables, {})
     tables, known = kept.known
@@ -82,16 +82,16 @@ def described_columns(gateway: Gateway, table: Table) -> Described:
     return found
 
 
-class _Kept:
+class _ColumnCache:
     """This caches the descriptions for one catalog. An INSERT asks four times, at a millisecond each if uncached."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        self.known: tuple[object, dict[tuple[str, str], Described]] = (None, {})
+        self.known: tuple[object, dict[tuple[str, str], TableColumns]] = (None, {})
 
 
-def _described(gateway: Gateway, table: Table) -> Described:
+def _described(gateway: Gateway, table: Table) -> TableColumns:
     defined = defining_table(table)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         described = duck.rows(connection, f"DESCRIBE {defined}")
         generated = generated_columns(connection, defined, described)
     defaults = {row[0]: row[4] for row in described}
@@ -100,18 +100,20 @@ def _described(gateway: Gateway, table: Table) -> Described:
         for column in table.columns
         if column.name not in generated
     )
-    return Described(
+    return TableColumns(
         insertable, generated, defined if has_states([Column(*row[:2]) for row in described]) else ""
     )
 
 
-def drawing_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:
+def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> list[Insertable]:
     """Return the columns not in `given` whose defaults use a sequence, which a shard cannot evaluate."""
     folded = {name.lower() for name in given}
     return [
         one
         for one in insertable_columns(gateway, table)
-        if one.default is not None and draws(one.default) and one.column.name.lower() not in folded
+        if one.default is not None
+        and may_advance_sequence(one.default)
+        and one.column.name.lower() not in folded
     ]
 
 
@@ -132,7 +134,7 @@ def column_of(table: Table, name: str) -> Column:
 
 
 @contextmanager
-def stand_in(connection: duck.Connection, table: Table, described: Described, name: str) -> Iterator[None]:
+def stand_in(connection: duck.Connection, table: Table, described: TableColumns, name: str) -> Iterator[None]:
     """Provide `temp.name` during the block, as an empty table with the ordinary and generated columns of `table`.
 
     It has no constraints, because DuckDB checks those when it writes rows, not when it binds a statement.

@@ -18,7 +18,7 @@ from ..types import Parameters
 
 
 @dataclass(frozen=True, slots=True)
-class Composed:
+class ComposedSql:
     """This SQL consists of pieces, each with its 0-based offset in the user's statement, or None if it is generated."""
 
     pieces: tuple[tuple[str, int | None], ...]
@@ -39,7 +39,7 @@ class Composed:
 
 
 def execute(
-    connection: duck.Connection, composed: Composed, parameters: Parameters = None
+    connection: duck.Connection, composed: ComposedSql, parameters: Parameters = None
 ) -> duck.Connection:
     """Run composed SQL with only those of the statement's parameters that it uses. Raises errors.Error."""
     with _positions(composed.user_position):
@@ -47,23 +47,23 @@ def execute(
 
 
 def execute_whole(
-    connection: duck.Connection, composed: Composed, parameters: Parameters = None
+    connection: duck.Connection, composed: ComposedSql, parameters: Parameters = None
 ) -> duck.Connection:
     """Run a complete statement with all its parameters, numbered or not. Raises errors.Error."""
     with _positions(composed.user_position):
         return duck.execute(connection, composed.sql, parameters)
 
 
-def check(connection: duck.Connection, composed: Composed, parameters: Parameters = None) -> None:
+def check(connection: duck.Connection, composed: ComposedSql, parameters: Parameters = None) -> None:
     """Validate composed SQL with EXPLAIN, without running it. Raises errors.Error.
 
     The format is JSON because DuckDB takes ten times as long to render a plan of 128 shards as to make it.
     """
-    execute(connection, Composed((("EXPLAIN (FORMAT json) ", None), *composed.pieces)), parameters)
+    execute(connection, ComposedSql((("EXPLAIN (FORMAT json) ", None), *composed.pieces)), parameters)
 
 
 @contextmanager
-def in_statement(composed: Composed) -> Iterator[None]:
+def in_statement(composed: ComposedSql) -> Iterator[None]:
     """Map the positions of errors in the block from the text of `composed` to the user's statement."""
     with _positions(composed.user_position):
         yield
@@ -110,11 +110,11 @@ def _positions(moved: Callable[[int], int | None]) -> Iterator[None]:
         raise
 
 
-def composed_of(text: str, edits: Iterable[Edit]) -> Composed:
+def composed_of(text: str, edits: Iterable[Edit]) -> ComposedSql:
     """Return a statement with these edits, whose errors still point into the original text."""
     pieces: list[tuple[str, int | None]] = []
     position = 0
     for edit in in_order(edits):
         pieces += [(text[position : edit.start], position), (edit.text, None)]
         position = edit.end
-    return Composed((*pieces, (text[position:], position)))
+    return ComposedSql((*pieces, (text[position:], position)))

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from ..catalog.model import Table
 from ..errors import Error, QueryCanceledError
-from ..parser.constraints import behind_name
+from ..parser.constraints import text_after_name
 from ..parser.lexer import first_word, significant
 from ..parser.sequences import at_gateway
 from ..storage import duck
 from ..types import Parameters, quote_identifier, quote_string
 from .connections import SessionConnections
-from .connections.reach import reached
+from .connections.referenced_names import reachable_tables
 from .gateway import Gateway
 from .shards.binding import rows_name
 from .shards.declarations import declared_text, local_constraints
@@ -30,7 +30,7 @@ def with_key_marks(
     """Return a query to run in place of such a DESCRIBE, or None if there is nothing to mark."""
     if first_word(sql) not in ("DESC", "DESCRIBE"):
         return None
-    tables = reached(sql, gateway.catalog, gateway.catalog.ready_tables())
+    tables = reachable_tables(sql, gateway.catalog, gateway.catalog.ready_tables())
     if not any(map(local_constraints, tables)):
         return None
     try:
@@ -56,6 +56,4 @@ def _stand_in(connection: duck.Connection, table: Table) -> str:
     name = quote_identifier(rows_name(table))
     if not local_constraints(table) or (text := text_of(connection, table)) is None:
         return f"CREATE TEMP VIEW {name} AS FROM {shard_table(table, 0)}"
-    return (
-        f"CREATE TEMP TABLE {name} {at_gateway(declared_text(connection, table, behind_name(text, 'TABLE')))}"
-    )
+    return f"CREATE TEMP TABLE {name} {at_gateway(declared_text(connection, table, text_after_name(text, 'TABLE')))}"

@@ -79,7 +79,7 @@ class KnownNames:
 
 
 @dataclass(frozen=True, slots=True)
-class Mentioning:
+class ParsedDefinition:
     """This is a definition with the references in each of its bodies. `places` locates the bodies in its text."""
 
     definition: Definition
@@ -101,15 +101,20 @@ class Mentioning:
         )
 
 
-def mentioning(connection: duck.Connection, definitions: Iterable[Definition]) -> list[Mentioning]:
+def parse_definitions(
+    connection: duck.Connection, definitions: Iterable[Definition]
+) -> list[ParsedDefinition]:
     """Find the references of views, macros and other definitions, with one query on `connection`."""
     found = [(known, bodies(known.kind, known.sql)) for known in definitions]
     queries = [_before(body) + known.sql[body.start : body.end] for known, places in found for body in places]
-    told = iter(mentions(connection, queries))
-    return [Mentioning(known, tuple(places), tuple(next(told) for _ in places)) for known, places in found]
+    references = iter(mentions(connection, queries))
+    return [
+        ParsedDefinition(known, tuple(places), tuple(next(references) for _ in places))
+        for known, places in found
+    ]
 
 
-def fixed(connection: duck.Connection, names: KnownNames, known: Mentioning) -> list[str]:
+def qualified_ddl(connection: duck.Connection, names: KnownNames, known: ParsedDefinition) -> list[str]:
     """Return the statements that create a view or macro whose names mean the same in every session.
 
     `connection` is used only for binding. Raises errors.Error if the definition is invalid.

@@ -16,13 +16,13 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, TypeVar, cast
 
-from ..catalog.archiving import ArchiveSettings
+from ..catalog.archive_settings import ArchiveSettings
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import Catalog, GroupedTable, Table
+from ..catalog.model import Catalog, DistributedTable, Table
 from ..catalog.store import CatalogStore, MemoryCatalogStore
 from ..catalog.uncommitted import closed_tables
 from ..errors import Error, InternalError
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from ..monitoring.monitor import Monitor
 from ..parser.mentions import identifiers
 from ..storage import duck
@@ -45,14 +45,14 @@ from .services.databases import MAIN, Databases
 from .services.sessions import Client, Sessions
 from .shard_files import ShardFiles
 from .statistics import ShardStatistics
-from .versions import Changes, ShardVersions, WriteLock
+from .versions import ChangeCounter, ShardVersions, WriteLock
 from .views import GatewayViews
 
 if TYPE_CHECKING:
     from ..access.certificates import Certificate
-    from ..access.permission_cache import Permissions
+    from ..access.permission_cache import PermissionCache
     from ..consensus.coordination.store import Store
-    from ..monitoring.alerts.conditions import AskingSession
+    from ..monitoring.alerts.conditions import AlertSession
     from ..monitoring.alerts.watch import AlertWatch
     from ..transactions.commit_log import ClusterLog
     from .results.cache import ResultCache
@@ -81,7 +81,7 @@ class Gateway:
         catalog: Catalog,
         instance: duck.Connection,
     ) -> None:
-        stays_here(self)
+        guard_against_fork(self)
         self.directory = directory
         self.versions = ShardVersions()
         self.sessions = Sessions()
@@ -106,10 +106,10 @@ class Gateway:
         self.catalogs = Catalogs(store, catalog)
         self._placed: tuple[Catalog | None, Catalog] = (None, catalog)
         self._inform_transactions()
-        self.catalogs.on_roles = lambda: self.access.end_lost()
+        self.catalogs.on_roles = lambda: self.access.abort_revoked_sessions()
         self.sequences = SequenceBlocks(self)
         self.compactor = Compactor(self.transactions, lambda: self.catalog)
-        self.open_alerts_session: Callable[[str], AskingSession] | None = None
+        self.open_alerts_session: Callable[[str], AlertSession] | None = None
         """This opens a role's session for evaluating alert conditions. A higher layer sets it."""
         self.moot_alerts: Callable[[], Collection[str]] = tuple
         """This returns the built-in alert rules that cannot fire now. A higher layer sets it."""
@@ -143,7 +143,7 @@ class Gateway:
         self._shown_archive = ArchiveSettings()
         self.settings_version = 0
         """This counts how often any session has changed a DuckDB setting."""
-        self.settings_changes = Changes()
+        self.settings_changes = ChangeCounter()
         """This also counts setting changes, and detects one that is in progress."""
         self.result_cache: ResultCache | None = None
         """The cache exists once its size has been set."""
@@ -198,7 +198,7 @@ class Gateway:
         self.transactions.scratch = lambda: self.scratch.path
         self.transactions.layout = lambda: self.catalog.resharding.layout
         self.transactions.closed_tables = lambda: closed_tables(self.catalog)
-        self.transactions.is_defining = lambda: self.write_lock.is_mine
+        self.transactions.is_running_ddl = lambda: self.write_lock.is_mine
         self.transactions.is_standby = lambda: self.catalogs.in_force.standby is not None
         self.transactions.has_subscribers = lambda: bool(self.catalogs.in_force.archive.capture)
         self.transactions.catalog_version = lambda: self.catalogs.in_force.version
@@ -223,7 +223,7 @@ class Gateway:
         return gateway
 
     @property
-    def makes_changes(self) -> bool:
+    def accepts_writes(self) -> bool:
         """Return whether writes originate here, rather than being replayed from a primary or a standby's source."""
         return self.catalog.standby is None and (self.cluster is None or self.cluster.is_primary)
 
@@ -239,7 +239,7 @@ class Gateway:
         if not catalog.grouped:
             return catalog
         if source is not catalog:
-            from ..catalog.grouped import placed_tables  # Imported lazily: few databases have groups.
+            from ..catalog.distributed import placed_tables  # Imported lazily: few databases have groups.
 
             is_same = (
                 source is not None and source.tables is catalog.tables and source.grouped is catalog.grouped
@@ -264,7 +264,7 @@ class Gateway:
         """Resolve a name to a local or distributed table, to check its existence, columns or keys."""
         return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
-    def find_grouped(self, name: tuple[str, ...]) -> GroupedTable | None:
+    def find_grouped(self, name: tuple[str, ...]) -> DistributedTable | None:
         """Resolve a name to a distributed table, or return None."""
         if not self.catalog.grouped or self.is_elsewhere(name):
             return None
@@ -292,7 +292,7 @@ class Gateway:
         """Return whether this database has a schema of this name."""
         if schema == "main":
             return True
-        with self.asking(about_rows=False) as connection:
+        with self.internal_connection(about_rows=False) as connection:
             found = duck.rows(
                 connection,
                 "SELECT 1 FROM system.main.duckdb_schemas()"
@@ -324,15 +324,17 @@ class Gateway:
         with self._alerts_lock:
             if self._alerts is None:
                 # Imported lazily: most programs use no alerts.
-                from ..monitoring.alerts.builtin import of_standby
+                from ..monitoring.alerts.builtin import standby_rules
                 from ..monitoring.alerts.watch import AlertWatch
 
                 self._alerts = AlertWatch(
-                    lambda: of_standby(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts,
+                    lambda: (
+                        standby_rules(self.catalog.alerts) if self.catalog.standby else self.catalog.alerts
+                    ),
                     self.open_alerts_session,
                     has_cluster=lambda: self.cluster is not None,
                 )
-                self._alerts.moot = self.moot_alerts
+                self._alerts.inactive_rules = self.moot_alerts
             return self._alerts
 
     @property
@@ -378,11 +380,11 @@ class Gateway:
         return AccessControl(self)
 
     @cached_property
-    def permissions(self) -> Permissions:
+    def permissions(self) -> PermissionCache:
         """Return the cache of successful privilege checks."""
-        from ..access.permission_cache import Permissions
+        from ..access.permission_cache import PermissionCache
 
-        return Permissions()
+        return PermissionCache()
 
     def shared(self, make: Callable[[Gateway], T]) -> T:
         """Return this database's single result of `make`, created on first use.
@@ -394,9 +396,9 @@ class Gateway:
             found = self._shared.setdefault(make, make(self))
         return cast("T", found)
 
-    def keep_setting(self, name: str, value: str) -> None:
+    def publish_setting(self, name: str, value: str) -> None:
         """Publish the value of one of duckraft's global settings to all sessions."""
-        with self.system_lock, self.asking(about_rows=False) as connection:
+        with self.system_lock, self.internal_connection(about_rows=False) as connection:
             self.own_settings = {**self.own_settings, name: value}
             user_catalog.show_settings(connection, self.own_settings)
 
@@ -404,13 +406,13 @@ class Gateway:
         """Publish the current catalog's archive settings to all sessions, however that catalog reached this node."""
         if self.catalog.archive == self._shown_archive:
             return
-        with self.system_lock, self.asking(about_rows=False) as connection:
+        with self.system_lock, self.internal_connection(about_rows=False) as connection:
             settings = self.catalog.archive
             self.own_settings = {**self.own_settings, **texts_of(settings)}
             user_catalog.show_settings(connection, self.own_settings)
             self._shown_archive = settings
 
-    def asking(self, *, about_rows: bool = True) -> closing[duck.Connection]:
+    def internal_connection(self, *, about_rows: bool = True) -> closing[duck.Connection]:
         """Return a new connection for internal queries. Any thread may call this at any time.
 
         It always sees the current schema. With `about_rows`, the memtables are flushed so that it sees all committed
@@ -423,10 +425,10 @@ class Gateway:
                 self.transactions.show()
         return closing(duck.cursor(self.instance))
 
-    def estimating(self) -> closing[duck.Connection]:
+    def statistics_connection(self) -> closing[duck.Connection]:
         """Return a connection for sizes and statistics. It lacks the rows that a checkpoint holds back."""
         self.transactions.flush_unpinned()
-        return self.asking(about_rows=False)
+        return self.internal_connection(about_rows=False)
 
     @contextmanager
     def writing(self) -> Iterator[SessionTransactions]:
@@ -457,7 +459,7 @@ class Gateway:
                 is_durable = False
         is_durable = is_durable and all(store.failure is None for store in stores)
         if is_durable and self.directory is not None and not supervisor.is_down:
-            duck.write_when_closed(self.instance)
+            duck.checkpoint_on_close(self.instance)
         self.close_instance()
         self.scratch.close()
         if self.directory is not None:
@@ -471,7 +473,7 @@ class Gateway:
 
     def _attached(self) -> set[str]:
         """Return the lowercase names of DuckDB's databases."""
-        with self.asking(about_rows=False) as connection:
+        with self.internal_connection(about_rows=False) as connection:
             return {
                 name.lower()
                 for (name,) in duck.rows(

@@ -21,7 +21,7 @@ _RESTRICTIONS = ("allow", "autoinstall_known", "autoload", "disabled_filesystems
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
     """Open and initialize an instance. The arguments are those of `duck.open_instance`. Raises errors.Error."""
-    return furnished(duck.open_instance(threads, memory_limit))
+    return initialize_instance(duck.open_instance(threads, memory_limit))
 
 
 def restore_settings(instance: duck.Connection, settings: Mapping[str, str]) -> None:
@@ -45,7 +45,7 @@ def _set(instance: duck.Connection, name: str, value: str) -> Error | None:
     return None
 
 
-def furnished(instance: duck.Connection) -> duck.Connection:
+def initialize_instance(instance: duck.Connection) -> duck.Connection:
     """Create the gateway's schemas and macros in a new instance. On failure, close it and raise errors.Error."""
     try:
         duck.execute(instance, "CREATE SCHEMA IF NOT EXISTS memory.duckraft")

@@ -24,14 +24,14 @@ from ..parser.names import name_at
 from ..parser.split import split_script
 from ..storage import duck
 from ..storage.state_types import STATE
-from ..storage.text_files.small import read_script
+from ..storage.text_files.small_files import read_script
 from ..types import Column, quote_identifier, quote_string
 from .gateway import Gateway
 from .home import HOME
+from .key_descriptions import extra_key_statements, foreign_key_clause
 from .shards.aggregate_states import check_has_no_states
 from .shards.definitions import constraints_of, linked_tables
 from .shards.stub_tables import defining_table
-from .shown_keys import added_later, whole_text
 from .user_catalog import SEARCH_PATH
 
 NAME = "duckraft_outline"
@@ -92,7 +92,7 @@ class Outline:
 
 
 @dataclass(frozen=True, slots=True)
-class Outlined:
+class OutlineTable:
     """This describes a table of an outline.
 
     `name` is its schema and name, and `sql` is DuckDB's spelling of them. `stem` is the name of its export file without
@@ -105,7 +105,7 @@ class Outlined:
     columns: tuple[Column, ...]
 
 
-def written_outline(connection: duck.Connection, folder: Path) -> tuple[str, list[Outlined]]:
+def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list[OutlineTable]]:
     """Return the schema script of the attached outline as EXPORT writes it, and its tables.
 
     The tables are in an order that satisfies foreign keys. `folder` receives temporary files.
@@ -117,16 +117,16 @@ def written_outline(connection: duck.Connection, folder: Path) -> tuple[str, lis
     shutil.rmtree(place)
     tables = []
     for statement in split_script(load).all_statements():
-        parts = loading(statement.text)
+        parts = parse_load_statement(statement.text)
         *before, table = parts.name
         name = (before[0] if before else "main", table)
         sql = statement.text[len("COPY ") : parts.name_end]
         stem = Path(parts.file[1:-1].replace("''", "'")).stem
-        tables.append(Outlined(name, sql, stem, _columns(connection, name)))
+        tables.append(OutlineTable(name, sql, stem, _columns(connection, name)))
     return schema, tables
 
 
-def loading(statement: str) -> CopyParts:
+def parse_load_statement(statement: str) -> CopyParts:
     """Parse a statement of a `load.sql` script. Raises DataError."""
     parts = parse_copy(statement)
     if parts is None:
@@ -147,7 +147,7 @@ def _columns(connection: duck.Connection, name: tuple[str, str]) -> tuple[Column
     return tuple(Column(*row) for row in found)
 
 
-def left_out(view: Definition) -> str:
+def missing_view_comment(view: Definition) -> str:
     """Return the SQL comment that replaces a missing view in a script, since loading that view would fail too."""
     return f"/* references a missing object: {view.sql.replace('*/', '* /')} */"
 
@@ -247,14 +247,16 @@ def foreign_keys(gateway: Gateway) -> list[Definition]:
     """
     tables = list(gateway.catalog.listed_tables())
     found = [
-        Definition("unique key", one.schema, one.name, sql) for one in tables for sql in added_later(one)
+        Definition("unique key", one.schema, one.name, sql)
+        for one in tables
+        for sql in extra_key_statements(one)
     ]
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         linked = linked_tables(connection)
     for table in tables:
-        texts = [whole_text(table, key) for key in table.foreign_keys]
+        texts = [foreign_key_clause(table, key) for key in table.foreign_keys]
         taken = {key.name.lower() for key in table.foreign_keys}
-        with gateway.asking() as connection:
+        with gateway.internal_connection() as connection:
             for one in constraints_of(connection, table) if table.key in linked and table.placements else ():
                 if one.kind == "FOREIGN KEY":
                     named = f"CONSTRAINT {quote_identifier(one.name)} " * (one.name.lower() not in taken)
@@ -312,7 +314,7 @@ def _exportable(gateway: Gateway, definition: Definition) -> Definition:
     table = gateway.find_table((definition.schema, definition.name)) if definition.kind == "table" else None
     may_have_states = definition.kind == "table" and STATE in definition.sql
     if may_have_states and (placed := gateway.find_placed((definition.schema, definition.name))):
-        with gateway.asking(about_rows=False) as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             check_has_no_states(connection, placed, defining_table(placed))
     if table is None and definition.kind == "table":
         listed = gateway.find_listed((definition.schema, definition.name))

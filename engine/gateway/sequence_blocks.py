@@ -20,9 +20,9 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ..catalog.model import Catalog, Sequence
-from ..catalog.standby import takes_no_changes
+from ..catalog.standby import standby_write_error
 from ..errors import Error
-from ..parser.sequences import draws, sequence_names
+from ..parser.sequences import may_advance_sequence, sequence_names
 from ..storage import duck
 from ..types import quote_identifier, quote_string
 from .home import HOME
@@ -49,21 +49,21 @@ class SequenceBlocks:
 
     def note_definition(self, sql: str) -> None:
         """Record a definition through which later statements may advance a sequence without naming it."""
-        self._draws_unseen = self._draws_unseen or draws(sql)
+        self._draws_unseen = self._draws_unseen or may_advance_sequence(sql)
 
     def may_draw(self, sql: str) -> bool:
         """Return whether a statement may advance a sequence, other than through a sharded table's default."""
         if not self._gateway.catalog.sequences:
             return False
-        if draws(sql):
+        if may_advance_sequence(sql):
             self._draws_unseen = self._draws_unseen or _PREPARES.search(sql) is not None
             return True
         return self._draws_unseen
 
     def refuse_draws(self, sql: str) -> None:
         """Raise OperationalError if a statement on a standby would advance a catalog sequence."""
-        if draws(sql) and self.advances_any(sql):
-            raise takes_no_changes()
+        if may_advance_sequence(sql) and self.advances_any(sql):
+            raise standby_write_error()
 
     def advances_any(self, sql: str) -> bool:
         """Return whether the SQL passes the name of a catalog sequence to `nextval` or `setval`."""
@@ -74,7 +74,7 @@ class SequenceBlocks:
         """Create the catalog's sequences at the gateway, each positioned after its last block. Raises errors.Error."""
         for sequence in self._gateway.catalog.sequences:
             self.make(sequence)
-            self.pass_block(sequence)
+            self.skip_block(sequence)
 
     def make(self, sequence: Sequence) -> None:
         """Create a catalog sequence at the gateway, with its comments. Raises errors.Error."""
@@ -83,7 +83,7 @@ class SequenceBlocks:
             if comment.is_about("SEQUENCE", *sequence.key):
                 duck.execute(self._gateway.instance, comment.sql)
 
-    def pass_block(self, sequence: Sequence) -> None:
+    def skip_block(self, sequence: Sequence) -> None:
         """Advance a sequence past its last block, any value of which may have been issued. Raises errors.Error."""
         name = ".".join(map(quote_identifier, (sequence.schema, sequence.name)))
         if sequence.reserved is None and sequence.first is not None:
@@ -106,14 +106,14 @@ class SequenceBlocks:
 
     def settle(self) -> None:
         """Reserve every value drawn so far in the catalog file. Raises errors.Error."""
-        if not self._gateway.catalog.sequences or not self._beyond():
+        if not self._gateway.catalog.sequences or not self._needed_blocks():
             return
         with self._gateway.write_lock:
-            blocks = self._beyond()
+            blocks = self._needed_blocks()
             if blocks and self._gateway.catalog.standby is not None:
                 # A view or macro has drawn a value. Fail this statement, but not the following ones.
                 self._blocks.update({key: (last, last) for key, (last, _) in blocks.items()})
-                raise takes_no_changes()
+                raise standby_write_error()
             reserved = {key: last for key, (_, last) in blocks.items()}
             self._gateway.catalogs.amend(lambda catalog: _reserving(catalog, reserved))
             self._blocks.update(blocks)
@@ -148,7 +148,7 @@ class SequenceBlocks:
         drawn = {key: last for key, last, *_ in self._states()}
         return _reserving(self._gateway.catalog, drawn).sequences
 
-    def _beyond(self) -> dict[_Key, tuple[int, int]]:
+    def _needed_blocks(self) -> dict[_Key, tuple[int, int]]:
         """Return a new block for each sequence whose last value is outside its reserved block."""
         blocks: dict[_Key, tuple[int, int]] = {}
         for key, last, lowest, highest, step, cycles in self._states():
@@ -161,7 +161,7 @@ class SequenceBlocks:
 
     def _states(self) -> list[tuple[_Key, int, int, int, int, bool]]:
         """Return (key, last value, minimum, maximum, step, cycles) for each sequence that has been used."""
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             ask = partial(
                 duck.rows,
                 connection,

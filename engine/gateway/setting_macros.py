@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from ..catalog.archiving import ArchiveSettings
+from ..catalog.archive_settings import ArchiveSettings
 from ..parser.edits import Edit, edited
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.setting_values import Values
 from ..settings import SESSION_SETTINGS, Setting
 from ..types import quote_string
-from .archive_settings import OF_ARCHIVE
+from .archive_settings import ARCHIVE_SETTINGS
 
 VARIABLE = "duckraft_settings"
 """This variable of the session's gateway connection has the values that differ from the defaults."""
@@ -28,7 +28,7 @@ READABLE = SESSION_SETTINGS | {
         one.meaning,
         is_global=True,
     )
-    for one in OF_ARCHIVE.values()
+    for one in ARCHIVE_SETTINGS.values()
 }
 """These include the archive settings, which the catalog stores and admin commands change."""
 
@@ -51,7 +51,7 @@ def rows_sql(values: Mapping[str, str]) -> str:
     )
 
 
-def reading_own(sql: str) -> str:
+def rewrite_current_setting(sql: str) -> str:
     """Redirect each `current_setting('x')` of a duckraft setting to `READER`, without shifting any position."""
     if "current_setting" not in sql.lower():
         return sql
@@ -65,7 +65,7 @@ def reading_own(sql: str) -> str:
 
 
 def as_written(name: str) -> str:
-    """Restore the user's spelling in a column name that `reading_own` has changed."""
+    """Restore the user's spelling in a column name that `rewrite_current_setting` has changed."""
     return name.replace(READER, "current_setting")
 
 

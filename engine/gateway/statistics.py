@@ -75,7 +75,7 @@ class ShardStatistics:
         self._read_s = time.monotonic()
         if as_of is not None:
             self._gateway.transactions.flush_unpinned()
-        with self._lock, self._gateway.asking(about_rows=False) as connection:
+        with self._lock, self._gateway.internal_connection(about_rows=False) as connection:
             self._rows = estimated_rows(connection)
             self._rows_as_of = as_of
 
@@ -154,12 +154,12 @@ class ShardStatistics:
         parts = [
             f"(SELECT {number}, {asked} FROM {shard_table(table, number)} LIMIT 1)" for number in numbers
         ]
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             rows = duck.rows(connection, " UNION ALL ".join(parts))
         # An empty shard returns no statistics, and gets empty bounds.
         nothing: dict[str, Bounds | None] = dict.fromkeys(columns, Bounds(None, None, nullable=False))
-        told = {row[0]: dict(zip(columns, map(_bounds_of, row[1:]), strict=True)) for row in rows}
-        return {number: told.get(number, nothing) for number in numbers}
+        reported = {row[0]: dict(zip(columns, map(_bounds_of, row[1:]), strict=True)) for row in rows}
+        return {number: reported.get(number, nothing) for number in numbers}
 
     def _width(self, table: Table) -> float:
         """Estimate the bytes per row. String lengths are measured on the largest shard, once per table version."""
@@ -176,7 +176,7 @@ class ShardStatistics:
         lengths: dict[str, float] = {}
         if texts:
             asked = ", ".join(f"system.main.stats({quote_identifier(name)})" for name in texts)
-            with self._gateway.estimating() as connection:
+            with self._gateway.statistics_connection() as connection:
                 found = duck.rows(connection, f"SELECT {asked} FROM {shard_table(table, number)} LIMIT 1")
             rows = max(1, self.rows(table, number))
             for name, known in zip(texts, found[0] if found else (), strict=False):

@@ -7,7 +7,7 @@ functions by the same path, so they all agree.
 
 The rows and columns, including defaults, are those that a plain DuckDB would show. A table of the same name on a shard
 outside its placements is ignored. `system.main.duckdb_tables()` remains DuckDB's own function, which this package calls
-wherever it needs to see shards. `listing.py` handles statements about a single table.
+wherever it needs to see shards. `table_inspection.py` handles statements about a single table.
 """
 
 from __future__ import annotations
@@ -19,13 +19,13 @@ from ..parser.full_names import with_full_names
 from ..parser.sequences import at_gateway_sql
 from ..storage import duck
 from ..types import quote_string
-from . import shown_triggers
+from . import trigger_list
 from .fixed_names import SCHEMA as VIEWS
 from .home import HOME
+from .key_descriptions import AFTER_ALL, field_sql
 from .setting_macros import READER, rows_sql
 from .shards import stub_tables
 from .shards.binding import PLACEMENTS_SQL, ROWS_PREFIX, rows_name_sql
-from .shown_keys import AFTER_ALL, field_sql
 
 SCHEMA = "memory.duckraft_lists"
 """This schema contains the macros."""
@@ -33,21 +33,22 @@ SCHEMA = "memory.duckraft_lists"
 SEARCH_PATH = f"memory.main,{SCHEMA}"
 """A session's gateway connection has this search path."""
 
-KEPT = "duckraft_kept"
+EMULATED_SETTINGS_VARIABLE = "duckraft_kept"
 """This variable of a session's connections maps the names of emulated DuckDB settings to their values."""
 SEARCHED = "searched schemas"
-"""If the session has a search path, this entry of `KEPT` lists its folded schema names, separated by commas."""
+"""If the session has a search path, this entry of `EMULATED_SETTINGS_VARIABLE` lists its folded schema names, separated
+by commas."""
 
 _ROW_COUNTS = f"{SCHEMA}.duckraft_row_counts()"
 """This macro returns the row counts of distributed tables."""
-_NOT_OURS = (
+_NOT_INTERNAL = (
     "NOT starts_with(database_name, 'duckraft_')"
     " AND NOT (database_name = 'memory' AND (schema_name = 'duckraft' OR starts_with(schema_name, 'duckraft_')))"
 )
 """DuckDB skips a whole shard only for a conjunct that mentions nothing but `database_name`."""
 HOMES = f"{SCHEMA}.duckraft_homes()"
 """This macro has a row for each of the user's tables: the shard that describes it, and its view at the gateway."""
-_MADE_BY_US = (
+_IS_INTERNAL_OBJECT = (
     "(database_name = 'temp' AND regexp_matches({0}, '^(__)?duckraft_')"
     f" OR database_name = 'memory' AND starts_with({{0}}, '{ROWS_PREFIX}'))"
 )
@@ -75,18 +76,19 @@ def _of_tables(homes: str, shards: str, function: str, replaced: str, completed:
         )
         FROM ({completed})
         UNION ALL
-        SELECT * FROM system.main.{function}() WHERE {_NOT_OURS} AND NOT ({_MADE_BY_US.format("table_name")})
+        SELECT * FROM system.main.{function}()
+        WHERE {_NOT_INTERNAL} AND NOT ({_IS_INTERNAL_OBJECT.format("table_name")})
           AND table_oid NOT IN (SELECT view_oid FROM homes)
     """
 
 
-def _without_ours(function: str) -> str:
-    return f"SELECT * FROM system.main.{function}() WHERE {_NOT_OURS}"
+def _without_internal(function: str) -> str:
+    return f"SELECT * FROM system.main.{function}() WHERE {_NOT_INTERNAL}"
 
 
 def _settings(values: Mapping[str, str]) -> str:
     return f"""
-        SELECT * REPLACE (coalesce(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))[name],
+        SELECT * REPLACE (coalesce(CAST(getvariable('{EMULATED_SETTINGS_VARIABLE}') AS MAP(VARCHAR, VARCHAR))[name],
                                    CASE name WHEN 'search_path' THEN '' ELSE value END) AS value,
                           CASE name WHEN 'search_path' THEN NULL ELSE typed_value END AS typed_value)
         FROM system.main.duckdb_settings()
@@ -109,18 +111,20 @@ _INDEX_OIDS = 1 << 28
 """This is both the start and the size of the OID range for catalog indexes: above DuckDB's, below pg_catalog's."""
 
 
-def _kept(field: str) -> str:
-    """Return SQL for a field of the `shown_keys.py` description of table `h`. It is NULL for a table without keys."""
+def _key_field(field: str) -> str:
+    """Return SQL for a field of the `key_descriptions.py` description of table `h`. It is NULL for a table without
+    keys."""
     return field_sql("h.kept_keys", field)
 
 
 _WITH_KEYS = f""",
-    concat(left({at_gateway_sql(f"coalesce({_kept('text')}, l.sql)")}, -2), {_kept("appended")}, right(l.sql, 2))
+    concat(left({at_gateway_sql(f"coalesce({_key_field('text')}, l.sql)")}, -2),
+        {_key_field("appended")}, right(l.sql, 2))
         AS sql,
-    coalesce({_kept("has_primary_key")}, l.has_primary_key) AS has_primary_key,
-    l.index_count + coalesce({_kept("index_count")}, 0) AS index_count
+    coalesce({_key_field("has_primary_key")}, l.has_primary_key) AS has_primary_key,
+    l.index_count + coalesce({_key_field("index_count")}, 0) AS index_count
 """
-_CONDITION = f"{_kept('conditions')}[lower(l.index_name)]"
+_CONDITION = f"{_key_field('conditions')}[lower(l.index_name)]"
 _UNIQUE_INDEX = f""",
     l.is_unique OR {_CONDITION} IS NOT NULL AS is_unique,
     coalesce('CREATE UNIQUE' || l.sql[7:-2] || {_CONDITION} || ';', l.sql) AS sql
@@ -131,13 +135,13 @@ _ALL_INDEXES = f"""
     SELECT 'memory', database_oid, schema_name, schema_oid, i.name,
         {_INDEX_OIDS} + (view_oid * 256 + i.number) % {_INDEX_OIDS}, table_name, view_oid, i.comment,
         CAST('{{}}' AS MAP(VARCHAR, VARCHAR)), i.is_unique, false, CAST(i.parts AS VARCHAR), i.text
-    FROM (SELECT *, unnest({_kept("indexes")}) AS i FROM homes AS h)
+    FROM (SELECT *, unnest({_key_field("indexes")}) AS i FROM homes AS h)
     ORDER BY schema_name ASC, index_name ASC
 """
 # DuckDB lists the NOT NULL constraints that a primary key implies after all others.
 _IMPLIED_LAST = f""",
     coalesce(CASE l.constraint_type WHEN 'NOT NULL'
-        THEN {AFTER_ALL} + list_position({_kept("implied_not_null")}, l.constraint_column_names[1]) END,
+        THEN {AFTER_ALL} + list_position({_key_field("implied_not_null")}, l.constraint_column_names[1]) END,
         l.constraint_index) AS constraint_index
 """
 _IN_TABLE = (
@@ -149,7 +153,7 @@ _ALL_CONSTRAINTS = f"""
         UNION ALL
         SELECT 'memory', database_oid, schema_name, schema_oid, table_name, view_oid, k.place,
             k.kind, k.text, NULL, k.indexes, k.columns, k.name, k.parent, k.parent_columns, k.number
-        FROM (SELECT *, unnest({_kept("constraints")}) AS k FROM homes AS h)
+        FROM (SELECT *, unnest({_key_field("constraints")}) AS k FROM homes AS h)
     )
     ORDER BY schema_name ASC, table_name ASC, constraint_index ASC
 """
@@ -171,7 +175,7 @@ def table_lists(homes: str, shards: str = "true") -> dict[str, str]:
         "duckdb_indexes": listed("duckdb_indexes", _UNIQUE_INDEX, _ALL_INDEXES),
         "duckdb_views": f"""
             SELECT * REPLACE ({_VIEW_TEXT} AS sql) FROM system.main.duckdb_views()
-            WHERE {_NOT_OURS} AND NOT ({_MADE_BY_US.format("view_name")})
+            WHERE {_NOT_INTERNAL} AND NOT ({_IS_INTERNAL_OBJECT.format("view_name")})
               AND view_oid NOT IN (SELECT view_oid FROM {homes})
         """,
     }
@@ -199,20 +203,20 @@ FUNCTIONS = {
     "duckdb_databases": """
         SELECT * FROM system.main.duckdb_databases() WHERE NOT starts_with(database_name, 'duckraft_')
     """,
-    "duckdb_schemas": _without_ours("duckdb_schemas"),
-    "duckdb_sequences": _without_ours("duckdb_sequences"),
-    "duckdb_types": _without_ours("duckdb_types"),
+    "duckdb_schemas": _without_internal("duckdb_schemas"),
+    "duckdb_sequences": _without_internal("duckdb_sequences"),
+    "duckdb_types": _without_internal("duckdb_types"),
     "duckdb_triggers": f"""
-        {_without_ours("duckdb_triggers")}
+        {_without_internal("duckdb_triggers")}
         UNION ALL BY NAME
         SELECT t.*, s.database_name, s.database_oid, s.oid AS schema_oid, s.tags, false AS temporary
-        FROM {shown_triggers.VIEW} AS t
+        FROM {trigger_list.VIEW} AS t
         JOIN system.main.duckdb_schemas() AS s
           ON s.database_name = '{HOME}' AND lower(s.schema_name) = lower(t.schema_name)
     """,
     "duckdb_functions": f"""
         SELECT * FROM system.main.duckdb_functions()
-        WHERE (database_name IS NULL OR schema_name IS NULL OR ({_NOT_OURS}))
+        WHERE (database_name IS NULL OR schema_name IS NULL OR ({_NOT_INTERNAL}))
     """,
     "duckdb_variables": "SELECT * FROM system.main.duckdb_variables() WHERE NOT starts_with(name, 'duckraft_')",
     "duckdb_prepared_statements": """
@@ -242,7 +246,7 @@ def make(connection: duck.Connection) -> None:
     # Send one script, so that a background thread waits for the GIL once instead of once per statement.
     duck.execute(
         connection,
-        ";".join([*schemas, shown_triggers.view_sql(()), *macros, _reader({}), row_counts_sql({})]),
+        ";".join([*schemas, trigger_list.view_sql(()), *macros, _reader({}), row_counts_sql({})]),
     )
 
 

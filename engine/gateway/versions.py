@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from ..interruption import CancellableLock
 
 
-class _Told(threading.local):
+class _ThreadCounter(threading.local):
     count = 0
 
 
@@ -31,7 +31,7 @@ class ShardVersions:
         self._total = 0
         self._of_all = 0
         self._nonce = os.urandom(8).hex()
-        self._told = _Told()
+        self._declared_writes = _ThreadCounter()
         self._lock = threading.Lock()
 
     @property
@@ -58,7 +58,7 @@ class ShardVersions:
         with self._lock:
             for number in changed:
                 self._writers[number] += 1
-        self._told.count += 1
+        self._declared_writes.count += 1
         try:
             yield
         finally:
@@ -71,7 +71,7 @@ class ShardVersions:
     @property
     def told(self) -> int:
         """Return how often the calling thread has entered `changing`."""
-        return self._told.count
+        return self._declared_writes.count
 
     def all_changed(self) -> None:
         """Count a write to every shard, because the affected shards are unknown."""
@@ -89,7 +89,7 @@ class ShardVersions:
         return all(self.changes(number) == changes for number, changes in known)
 
 
-class Changes:
+class ChangeCounter:
     """This context manager counts changes to something other than rows. Any number of threads may be inside it."""
 
     def __init__(self) -> None:
@@ -116,11 +116,11 @@ class WriteLock(CancellableLock):
 
     def __init__(self, versions: ShardVersions) -> None:
         super().__init__()
-        self.turns = Changes()
+        self.turns = ChangeCounter()
         """This counts how often the lock has been held."""
         self._versions = versions
         self._depth = 0
-        self._told = 0
+        self._declared_writes = 0
         self._holder = 0
 
     @property
@@ -133,13 +133,13 @@ class WriteLock(CancellableLock):
         self.turns.__enter__()
         self._depth += 1
         if self._depth == 1:
-            self._told, self._holder = self._versions.told, threading.get_ident()
+            self._declared_writes, self._holder = self._versions.told, threading.get_ident()
 
     def __exit__(self, *exception: object) -> None:
         self._depth -= 1
         if self._depth == 0:
             self._holder = 0
-            if self._versions.told == self._told:
+            if self._versions.told == self._declared_writes:
                 self._versions.all_changed()
         self.turns.__exit__()
         super().__exit__(*exception)

@@ -11,30 +11,30 @@ from contextlib import closing, suppress
 from dataclasses import replace
 
 from ..catalog.catalogs import Catalogs
-from ..catalog.model import Catalog, Comment, Definition, GroupedTable, Table
+from ..catalog.model import Catalog, Comment, Definition, DistributedTable, Table
 from ..catalog.triggers import TRIGGER, Trigger, triggers_of
 from ..errors import Error, ProgrammingError
 from ..lazy import logger
 from ..storage import duck
 from ..storage.error_monitor import OUT_OF_MEMORY
 from ..types import quote_identifier, quote_string
-from . import shown_triggers
-from .fixed_names import KnownNames, Mentioning, fixed, mentioning
+from . import trigger_list
+from .fixed_names import KnownNames, ParsedDefinition, parse_definitions, qualified_ddl
 from .home import HOME
+from .key_descriptions import keys_json
 from .shards import stub_tables
 from .shards.binding import rows_name, view_name, view_sql
 from .shards.declarations import local_constraints
 from .shards.definitions import texts_of
-from .shown_keys import keys_json
 
 log = logger("duckraft.recovery")
 
 
 def make_definition(
-    connection: duck.Connection, names: KnownNames, known: Mentioning, comments: Iterable[Comment]
+    connection: duck.Connection, names: KnownNames, known: ParsedDefinition, comments: Iterable[Comment]
 ) -> None:
     """Create an object that does not exist yet, and apply the comments that refer to it. Raises errors.Error."""
-    for sql in fixed(connection, names, known):
+    for sql in qualified_ddl(connection, names, known):
         duck.execute(connection, sql)
     for comment in comments:
         if comment.is_about(*known.definition.key):
@@ -47,10 +47,10 @@ class GatewayViews:
     def __init__(self, instance: duck.Connection, catalogs: Catalogs) -> None:
         self._instance = instance
         self._catalogs = catalogs
-        self._waiting: list[Mentioning] = []
+        self._waiting: list[ParsedDefinition] = []
         self._hidden: list[Table] = []
         """These tables have no view yet, because a column calls a missing function."""
-        self._over_groups: dict[tuple[str, str], GroupedTable] = {}
+        self._stubs: dict[tuple[str, str], DistributedTable] = {}
         self._triggers: list[Trigger] = []
 
     def show_all(self, tables: Sequence[Table]) -> None:
@@ -100,44 +100,44 @@ class GatewayViews:
 
     def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:
         """Return the statements after which the lists (`user_catalog.py`) have a table's keys and indexes."""
-        if not (table.kept_keys or table.indexes):
+        if not (table.enforced_keys or table.indexes):
             return []
         return [
             f"COMMENT ON VIEW {view_name(table)} IS {quote_string(keys_json(self._instance, table, text))}"
         ]
 
-    def show_over_groups(self, tables: Iterable[GroupedTable]) -> None:
+    def create_stubs(self, tables: Iterable[DistributedTable]) -> None:
         """Create or replace the stub tables and views of distributed tables."""
         for one in tables:
             stub_tables.make(self._instance, one)
             for sql in self._keys_sql(one.table):
                 duck.execute(self._instance, sql)
-            self._over_groups[one.table.key] = one
+            self._stubs[one.table.key] = one
 
     def is_behind(self, key: tuple[str, str]) -> bool:
         """Return whether a distributed table's stub lags behind the current catalog. Any thread may call this."""
-        one, shown = self._catalogs.in_force.grouped.get(key), self._over_groups.get(key)
+        one, shown = self._catalogs.in_force.grouped.get(key), self._stubs.get(key)
         if one is None or one is shown:
             return False
         return shown is None or (one.table.version, one.made_by) != (shown.table.version, shown.made_by)
 
-    def hide_over_groups(self, one: GroupedTable) -> None:
+    def drop_stub(self, one: DistributedTable) -> None:
         """Drop the stub table and the views of a distributed table."""
-        self._over_groups.pop(one.table.key, None)
+        self._stubs.pop(one.table.key, None)
         self.hide(one.table)
         stub_tables.drop(self._instance, one.table)
 
-    def show_since(self, version: int) -> None:
+    def refresh_since(self, version: int) -> None:
         """Recreate the views of all tables that have changed since this catalog version."""
         catalog = self._catalogs.in_force
-        self.show_over_groups(one for one in catalog.grouped.values() if one.table.version > version)
+        self.create_stubs(one for one in catalog.grouped.values() if one.table.version > version)
         self.show(*(table for table in catalog.ready_tables() if table.version > version))
 
     def publish(self, catalog: Catalog) -> None:
         """Make a catalog current, and recreate the views of the tables that it changes. Raises errors.Error."""
         before = self._catalogs.in_force.version
         self._catalogs.publish(catalog)
-        self.show_since(before)
+        self.refresh_since(before)
 
     def hide(self, table: Table) -> None:
         """Drop the views of a table."""
@@ -148,7 +148,9 @@ class GatewayViews:
 
     def await_definitions(self, definitions: Iterable[Definition]) -> None:
         """Create these definitions now, or as soon as the objects that they reference exist."""
-        self._waiting += mentioning(self._instance, (one for one in definitions if one.kind != TRIGGER))
+        self._waiting += parse_definitions(
+            self._instance, (one for one in definitions if one.kind != TRIGGER)
+        )
         self.make_definitions()
 
     def make_definitions(self) -> None:
@@ -167,7 +169,7 @@ class GatewayViews:
         """Update `duckdb_triggers()` to list the triggers of the current catalog."""
         triggers = triggers_of(self._catalogs.in_force)
         if triggers != self._triggers:
-            duck.execute(self._instance, shown_triggers.view_sql(triggers))
+            duck.execute(self._instance, trigger_list.view_sql(triggers))
             self._triggers = triggers
 
     def forget_waiting(self, key: tuple[str, str, str]) -> bool:
@@ -176,7 +178,7 @@ class GatewayViews:
         self._waiting = [known for known in self._waiting if known.definition.key != key]
         return len(self._waiting) < count
 
-    def _make(self, known: Mentioning, names: KnownNames) -> bool:
+    def _make(self, known: ParsedDefinition, names: KnownNames) -> bool:
         """Try to create a definition with its comments, and return whether that succeeded."""
         # If DuckDB accepts only the original, unqualified text, that is better than losing the object.
         for text in (known, replace(known, places=(), mentions=())):

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from ..lazy import dataclass, logger
-from .figures import Figures
+from .statement_stats import StatementStats
 
 if TYPE_CHECKING:
     from prometheus_client import Metric as Family
@@ -21,8 +21,8 @@ log = logger("duckraft.monitoring")
 S = TypeVar("S")
 
 Labels = tuple[str, ...]
-Readings = Iterable[tuple[Labels, float | Figures]]
-"""A reading pairs ordered label values with a number, or with `Figures` for a histogram."""
+Readings = Iterable[tuple[Labels, float | StatementStats]]
+"""A reading pairs ordered label values with a number, or with `StatementStats` for a histogram."""
 
 _DOUBLINGS = range(6, 28)
 """Histogram bucket bounds double from 64 µs to 134 s."""
@@ -50,7 +50,7 @@ class Metric(Generic[S]):
     labels: Labels = ()
 
 
-def alone(value: float) -> Readings:
+def unlabeled(value: float) -> Readings:
     """Return the reading of a metric without labels."""
     return [((), value)]
 
@@ -74,20 +74,20 @@ def _family(metric: Metric[S], readings: Readings) -> Family:
     if metric.kind is MetricKind.HISTOGRAM:
         histogram = core.HistogramMetricFamily(metric.name, metric.help, labels=metric.labels)
         for labels, value in readings:
-            if isinstance(value, Figures):
+            if isinstance(value, StatementStats):
                 histogram.add_metric(labels, _buckets(value), value.total_s)
         return histogram
     made = core.CounterMetricFamily if metric.kind is MetricKind.COUNTER else core.GaugeMetricFamily
     family = made(metric.name, metric.help, labels=metric.labels)
     for labels, value in readings:
-        if not isinstance(value, Figures):
+        if not isinstance(value, StatementStats):
             family.add_metric(labels, value)
     return family
 
 
-def _buckets(figures: Figures) -> list[tuple[str, float]]:
-    bounds = [(str(2**doublings / 1e6), figures.within(doublings)) for doublings in _DOUBLINGS]
-    return [*bounds, ("+Inf", figures.calls)]
+def _buckets(stats: StatementStats) -> list[tuple[str, float]]:
+    bounds = [(str(2**doublings / 1e6), stats.within(doublings)) for doublings in _DOUBLINGS]
+    return [*bounds, ("+Inf", stats.calls)]
 
 
 def exposition(found: Iterable[Family]) -> bytes:

@@ -16,12 +16,12 @@ from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
 from .execution import Execution
-from .figures import Figures
 from .metric import Metric, exposition, families
 from .samples import Samples
 from .shapes import LONGEST_TEXT, Shapes
 from .slow_queries import SlowQueries
 from .statement_metrics import STATEMENT_METRICS
+from .statement_stats import StatementStats
 from .system_metrics import SYSTEM_METRICS
 from .tally import Tallies
 
@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 S = TypeVar("S")
 
-_TOGETHER = 32
+_BATCH_SIZE = 32
 """Executions are aggregated in batches of this size, at a third of the cost of doing so one by one."""
 _FRESH_S = 1.0
 """The metrics text is cached this long, so that more frequent scrapes cost nothing."""
@@ -81,7 +81,7 @@ class Monitor:
         execution.statement = execution.statement[:LONGEST_TEXT]
         execution.parameters = execution.measure = None
         self._finished.append(execution)
-        if len(self._finished) >= _TOGETHER and self._lock.acquire(blocking=False):
+        if len(self._finished) >= _BATCH_SIZE and self._lock.acquire(blocking=False):
             try:
                 self._count()
             finally:
@@ -103,20 +103,20 @@ class Monitor:
             self._count()
             yield self._tallies
 
-    def statements(self, window: str = "") -> list[Figures]:
+    def statements(self, window: str = "") -> list[StatementStats]:
         """Return statistics per statement shape. `window` is a key of `tally.WINDOWS_S`, or empty for all time."""
         with self._counted() as tallies:
-            return tallies.figures(time.time(), window)
+            return tallies.stats(time.time(), window)
 
     def reset_statements(self) -> None:
         """Reset the statistics that `statements` returns."""
         with self._counted() as tallies:
             tallies.reset(time.time())
 
-    def kinds(self) -> dict[str, Figures]:
+    def kinds(self) -> dict[str, StatementStats]:
         """Return cumulative statistics by statement kind."""
         with self._counted() as tallies:
-            return {figures.shape.kind: figures for figures in tallies.kinds(time.time())}
+            return {stats.shape.kind: stats for stats in tallies.kinds(time.time())}
 
     def errors(self) -> dict[str, int]:
         """Return the number of failed statements by SQLSTATE."""

@@ -109,7 +109,7 @@ def expect(name: str, nodes: Mapping[int, str]) -> None:
         recorder.expect(name, nodes)
 
 
-def note_phases(phases: Sequence[tuple[str, float]]) -> None:
+def record_commit_phases(phases: Sequence[tuple[str, float]]) -> None:
     """Record the (name, start time) phases of a commit that ends now."""
     recorder = _current.get()
     if recorder is not None:

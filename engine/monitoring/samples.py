@@ -3,7 +3,7 @@
 All statements in a five-second slot are equally likely to be sampled. A skipped statement costs an addition and two
 comparisons, and memory is bounded. There are no locks, so a race may leave a statement uncounted.
 
-`admin/measurements/uses.py` finds the tables and keys in the samples.
+`admin/measurements/accesses.py` finds the tables and keys in the samples.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from .shapes import LONGEST_TEXT
 
 WINDOW_S = 60.0
 _SLOT_S = 5.0
-_OF_A_SLOT = 40
+_SAMPLES_PER_SLOT = 40
 _PARAMETERS_MOST, _VALUE_LONGEST = 64, 256
 _SMALL = (int, float, Decimal, date, time, timedelta, UUID, type(None))
 _LEFT_OUT = object()
@@ -96,13 +96,13 @@ class Samples:
 
 def _take(slot: _Slot, one: tuple[str, Parameters, float]) -> None:
     """Store a sample and draw how many statements to skip, so that the n-th is sampled with probability 40/n."""
-    if len(slot.kept) < _OF_A_SLOT:
+    if len(slot.kept) < _SAMPLES_PER_SLOT:
         slot.kept.append(one)
     else:
-        slot.kept[_chance.randrange(_OF_A_SLOT)] = one
-    if slot.count >= _OF_A_SLOT:
-        beyond = slot.count - _OF_A_SLOT / 2 + 0.5
-        slot.next = slot.count + math.ceil(beyond * math.expm1(_chance.expovariate(_OF_A_SLOT)))
+        slot.kept[_chance.randrange(_SAMPLES_PER_SLOT)] = one
+    if slot.count >= _SAMPLES_PER_SLOT:
+        beyond = slot.count - _SAMPLES_PER_SLOT / 2 + 0.5
+        slot.next = slot.count + math.ceil(beyond * math.expm1(_chance.expovariate(_SAMPLES_PER_SLOT)))
 
 
 def _small(parameters: Parameters) -> Parameters:

@@ -68,6 +68,6 @@ def shape_of(text: str) -> Shape:
         pieces.append("?" if lexeme.kind in _VALUES else lexeme.text)
         end = lexeme.end
     statement = _ROWS.sub(r"\1, …", _LIST.sub(" (?, …)", "".join(pieces))).rstrip("; ")
-    told_apart = _AROUND_SYMBOLS.sub(r"\1", statement.lower())
-    digest = blake2b(told_apart.encode(errors="replace"), digest_size=8).hexdigest()
+    normalized = _AROUND_SYMBOLS.sub(r"\1", statement.lower())
+    digest = blake2b(normalized.encode(errors="replace"), digest_size=8).hexdigest()
     return Shape(digest, statement, str(classify(text).kind))

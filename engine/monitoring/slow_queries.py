@@ -158,7 +158,7 @@ class SlowQueries:
         return "\n".join(explain(one.plan, one.statement, self._node_of, costs))[:_LONGEST_TEXT]
 
     def _write(self) -> None:
-        is_told = False
+        has_warned = False
         while (entry := self._waiting.get()) is not None:
             log.info("%.0f ms: %s", entry.duration_ms, entry.statement)
             if self._file is None:
@@ -167,12 +167,12 @@ class SlowQueries:
                 self._file.append(
                     asdict(entry) | {"finished_at": entry.finished_at.isoformat()}, durable=False
                 )
-                is_told = False
+                has_warned = False
             except OSError as error:
                 self.lost += 1
-                if not is_told:
+                if not has_warned:
                     log.warning("could not write %s: %s", FILE, error.strerror)
-                is_told = True
+                has_warned = True
 
 
 def _shape_of(statement: str) -> str:

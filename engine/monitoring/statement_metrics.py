@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from .figures import Figures
-from .metric import Metric, MetricKind, Readings, alone
+from .metric import Metric, MetricKind, Readings, unlabeled
+from .statement_stats import StatementStats
 
 if TYPE_CHECKING:
     from .monitor import Monitor
 
 
 def _statements(monitor: Monitor) -> Readings:
-    for kind, figures in monitor.kinds().items():
-        yield (kind, "ok"), figures.calls - figures.errors
-        yield (kind, "error"), figures.errors
+    for kind, stats in monitor.kinds().items():
+        yield (kind, "ok"), stats.calls - stats.errors
+        yield (kind, "error"), stats.errors
 
 
 def _errors(monitor: Monitor) -> Readings:
@@ -26,9 +26,9 @@ def _shards(monitor: Monitor) -> Readings:
     return [((str(shard),), count) for shard, count in sorted(monitor.shards().items())]
 
 
-def _by_kind(figure: Callable[[Figures], float | Figures]) -> Callable[[Monitor], Readings]:
+def _by_kind(figure: Callable[[StatementStats], float | StatementStats]) -> Callable[[Monitor], Readings]:
     """Return a reader that reports one statistic for each statement kind."""
-    return lambda monitor: [((kind,), figure(figures)) for kind, figures in monitor.kinds().items()]
+    return lambda monitor: [((kind,), figure(stats)) for kind, stats in monitor.kinds().items()]
 
 
 STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (
@@ -43,7 +43,7 @@ STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (
         "duckraft_statement_duration_seconds",
         MetricKind.HISTOGRAM,
         "Statement latency, excluding time clients spend fetching.",
-        _by_kind(lambda figures: figures),
+        _by_kind(lambda stats: stats),
         ("kind",),
     ),
     Metric(
@@ -57,34 +57,34 @@ STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (
         "duckraft_deadlocks_total",
         MetricKind.COUNTER,
         "Statements aborted to resolve a deadlock.",
-        lambda monitor: alone(monitor.errors().get("40P01", 0)),
+        lambda monitor: unlabeled(monitor.errors().get("40P01", 0)),
     ),
     Metric(
         "duckraft_lock_wait_seconds_total",
         MetricKind.COUNTER,
         "Time spent in lock waits.",
-        _by_kind(lambda figures: figures.waited_s),
+        _by_kind(lambda stats: stats.waited_s),
         ("kind",),
     ),
     Metric(
         "duckraft_statement_rows_total",
         MetricKind.COUNTER,
         "Rows read or written.",
-        _by_kind(lambda figures: figures.rows),
+        _by_kind(lambda stats: stats.rows),
         ("kind",),
     ),
     Metric(
         "duckraft_moved_bytes_total",
         MetricKind.COUNTER,
         "Data sent by shards to be merged or written elsewhere.",
-        _by_kind(lambda figures: figures.bytes),
+        _by_kind(lambda stats: stats.bytes),
         ("kind",),
     ),
     Metric(
         "duckraft_plan_cache_hits_total",
         MetricKind.COUNTER,
         "Statements that reused a plan.",
-        _by_kind(lambda figures: figures.known),
+        _by_kind(lambda stats: stats.known),
         ("kind",),
     ),
     Metric(
@@ -98,19 +98,19 @@ STATEMENT_METRICS: tuple[Metric[Monitor], ...] = (
         "duckraft_slow_queries_total",
         MetricKind.COUNTER,
         "Statements slower than `slow_query_threshold`.",
-        lambda monitor: alone(monitor.slow_queries.count),
+        lambda monitor: unlabeled(monitor.slow_queries.count),
     ),
     Metric(
         "duckraft_slow_queries_lost_total",
         MetricKind.COUNTER,
         "Slow statements not logged because the disk was full or too slow.",
-        lambda monitor: alone(monitor.slow_queries.lost),
+        lambda monitor: unlabeled(monitor.slow_queries.lost),
     ),
     Metric(
         "duckraft_untraced_statements_total",
         MetricKind.COUNTER,
         "Statements not traced because too many ran at once.",
-        lambda monitor: alone(0 if monitor.traces is None else monitor.traces.lost),
+        lambda monitor: unlabeled(0 if monitor.traces is None else monitor.traces.lost),
     ),
     Metric(
         "duckraft_cluster_events_total",

@@ -11,7 +11,7 @@ from shutil import disk_usage
 from typing import TYPE_CHECKING
 
 from ..version import __version__
-from .metric import Metric, MetricKind, Readings, alone
+from .metric import Metric, MetricKind, Readings, unlabeled
 
 if TYPE_CHECKING:
     import psutil
@@ -47,13 +47,13 @@ def _machine_cpu(_: Path | None) -> Readings:
 def _machine_memory(_: Path | None) -> Readings:
     import psutil
 
-    return alone(psutil.virtual_memory().total)
+    return unlabeled(psutil.virtual_memory().total)
 
 
 def _available_memory(_: Path | None) -> Readings:
     import psutil
 
-    return alone(psutil.virtual_memory().available)
+    return unlabeled(psutil.virtual_memory().available)
 
 
 def _network(_: Path | None) -> Readings:
@@ -66,11 +66,11 @@ def _network(_: Path | None) -> Readings:
 
 
 def _disk_size(directory: Path | None) -> Readings:
-    return [] if directory is None else alone(disk_usage(directory).total)
+    return [] if directory is None else unlabeled(disk_usage(directory).total)
 
 
 def _disk_free(directory: Path | None) -> Readings:
-    return [] if directory is None else alone(disk_usage(directory).free)
+    return [] if directory is None else unlabeled(disk_usage(directory).free)
 
 
 SYSTEM_METRICS: tuple[Metric[Path | None], ...] = (
@@ -92,25 +92,25 @@ SYSTEM_METRICS: tuple[Metric[Path | None], ...] = (
         "duckraft_process_resident_memory_bytes",
         MetricKind.GAUGE,
         "Resident memory of the process.",
-        lambda _: alone(_this().memory_info().rss),
+        lambda _: unlabeled(_this().memory_info().rss),
     ),
     Metric(
         "duckraft_process_threads",
         MetricKind.GAUGE,
         "Threads of the process.",
-        lambda _: alone(_this().num_threads()),
+        lambda _: unlabeled(_this().num_threads()),
     ),
     Metric(
         "duckraft_process_open_fds",
         MetricKind.GAUGE,
         "Open file descriptors.",
-        lambda _: alone(_this().num_fds()),
+        lambda _: unlabeled(_this().num_fds()),
     ),
     Metric(
         "duckraft_process_max_fds",
         MetricKind.GAUGE,
         "File descriptor limit.",
-        lambda _: alone(resource.getrlimit(resource.RLIMIT_NOFILE)[0]),
+        lambda _: unlabeled(resource.getrlimit(resource.RLIMIT_NOFILE)[0]),
     ),
     Metric(
         "duckraft_process_disk_bytes_total",
@@ -123,7 +123,7 @@ SYSTEM_METRICS: tuple[Metric[Path | None], ...] = (
         "duckraft_process_start_time_seconds",
         MetricKind.GAUGE,
         "Process start, in Unix time.",
-        lambda _: alone(_this().create_time()),
+        lambda _: unlabeled(_this().create_time()),
     ),
     Metric(
         "duckraft_machine_cpu_seconds_total",

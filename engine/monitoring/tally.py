@@ -10,12 +10,12 @@ from collections import deque
 from collections.abc import Collection
 
 from .execution import Execution
-from .figures import Figures
 from .shapes import Shape
+from .statement_stats import StatementStats
 
 MOST_SHAPES = 5000
 """The all-time statistics track at most this many shapes."""
-MOST_OF_A_WINDOW = 500
+MAX_SHAPES_PER_SLICE = 500
 """Each slice of a window tracks at most this many shapes."""
 
 WINDOWS_S = {"minute": 60, "hour": 3600, "day": 86_400}
@@ -29,47 +29,47 @@ class Tally:
 
     def __init__(self, most: int) -> None:
         self._most = most
-        self._figures: dict[str, Figures] = {}
+        self._stats: dict[str, StatementStats] = {}
 
     def add(self, shape: Shape, one: Execution) -> None:
         """Count an execution."""
-        (self._figures.get(shape.fingerprint) or self._new(shape)).add(one)
+        (self._stats.get(shape.fingerprint) or self._new(shape)).add(one)
 
     def merge(self, other: Tally) -> None:
         """Add all statistics of another tally."""
-        for figures in other.figures():
-            self.merge_one(figures)
+        for stats in other.stats():
+            self.merge_one(stats)
 
-    def merge_one(self, figures: Figures, shape: Shape | None = None) -> None:
+    def merge_one(self, stats: StatementStats, shape: Shape | None = None) -> None:
         """Add statistics under `shape`, which defaults to their own."""
-        shape = shape or figures.shape
-        (self._figures.get(shape.fingerprint) or self._new(shape)).merge(figures)
+        shape = shape or stats.shape
+        (self._stats.get(shape.fingerprint) or self._new(shape)).merge(stats)
 
-    def figures(self) -> Collection[Figures]:
+    def stats(self) -> Collection[StatementStats]:
         """Return the statistics of each shape, including the overflow shapes."""
-        return self._figures.values()
+        return self._stats.values()
 
-    def copied(self) -> list[Figures]:
+    def copied(self) -> list[StatementStats]:
         """Return a private copy of the statistics."""
         copies = Tally(self._most)
         copies.merge(self)
-        return list(copies.figures())
+        return list(copies.stats())
 
-    def _new(self, shape: Shape) -> Figures:
-        if len(self._figures) >= self._most:
+    def _new(self, shape: Shape) -> StatementStats:
+        if len(self._stats) >= self._most:
             self._drop_half()
-        figures = self._figures[shape.fingerprint] = Figures(shape)
-        return figures
+        stats = self._stats[shape.fingerprint] = StatementStats(shape)
+        return stats
 
     def _drop_half(self) -> None:
         """Merge the half of the shapes with the least total time into overflow shapes."""
-        known = sorted(self._figures.values(), key=lambda one: one.total_s, reverse=True)
-        self._figures = {one.shape.fingerprint: one for one in known[: self._most // 2]}
-        for figures in known[self._most // 2 :]:
-            self.merge_one(figures, others_of(figures.shape.kind))
+        known = sorted(self._stats.values(), key=lambda one: one.total_s, reverse=True)
+        self._stats = {one.shape.fingerprint: one for one in known[: self._most // 2]}
+        for stats in known[self._most // 2 :]:
+            self.merge_one(stats, overflow_shape(stats.shape.kind))
 
 
-def others_of(kind: str) -> Shape:
+def overflow_shape(kind: str) -> Shape:
     """Return the overflow shape for statements of a kind that are not tracked individually."""
     return Shape(f"other {kind}", f"(other statements: {kind})", kind)
 
@@ -85,7 +85,7 @@ class _Window:
     def add(self, begun_at: float, tally: Tally) -> None:
         """Add a tally that began at `begun_at` and spans less than one slice."""
         if not self._parts or begun_at >= self._parts[-1][0] + self._length_s / _PARTS:
-            self._parts.append((begun_at, Tally(MOST_OF_A_WINDOW)))
+            self._parts.append((begun_at, Tally(MAX_SHAPES_PER_SLICE)))
         self._parts[-1][1].merge(tally)
         self._forget(begun_at)
 
@@ -108,7 +108,7 @@ class Tallies:
     """
 
     def __init__(self) -> None:
-        self._latest, self._begun_at = Tally(MOST_OF_A_WINDOW), 0.0
+        self._latest, self._begun_at = Tally(MAX_SHAPES_PER_SLICE), 0.0
         """This buffer has the executions since `_begun_at`, which are not in the totals yet."""
         self._kinds = Tally(MOST_SHAPES)
         self._clear()
@@ -120,37 +120,37 @@ class Tallies:
     def add(self, shape: Shape, one: Execution) -> None:
         """Count an execution."""
         if not 0 <= one.finished_at - self._begun_at < _STEP_S:
-            self._settle(one.finished_at)
+            self._flush(one.finished_at)
         self._latest.add(shape, one)
 
     def reset(self, now: float) -> None:
         """Reset the statistics, except those by kind, which are Prometheus counters."""
-        self._settle(now)
+        self._flush(now)
         self._clear()
 
-    def figures(self, now: float, window: str = "") -> list[Figures]:
+    def stats(self, now: float, window: str = "") -> list[StatementStats]:
         """Return statistics per shape for one of `WINDOWS_S`, or since the last `reset`."""
-        self._settle(now)
+        self._flush(now)
         if not window:
             return self._all.copied()
         found = Tally(MOST_SHAPES)
         self._windows[window].merge_into(found, now)
-        return list(found.figures())
+        return list(found.stats())
 
-    def kinds(self, now: float) -> list[Figures]:
+    def kinds(self, now: float) -> list[StatementStats]:
         """Return statistics per statement kind since startup."""
-        self._settle(now)
+        self._flush(now)
         return self._kinds.copied()
 
-    def _settle(self, now: float) -> None:
+    def _flush(self, now: float) -> None:
         """Merge the buffer into the totals, and start a new one."""
         latest, begun_at = self._latest, self._begun_at
         self._begun_at = now
-        if not latest.figures():
+        if not latest.stats():
             return
-        self._latest = Tally(MOST_OF_A_WINDOW)
+        self._latest = Tally(MAX_SHAPES_PER_SLICE)
         self._all.merge(latest)
         for window in self._windows.values():
             window.add(begun_at, latest)
-        for figures in latest.figures():
-            self._kinds.merge_one(figures, others_of(figures.shape.kind))
+        for stats in latest.stats():
+            self._kinds.merge_one(stats, overflow_shape(stats.shape.kind))

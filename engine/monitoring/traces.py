@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 MOST_PARTS = 100
 """A statement gets at most this many child spans."""
 _MOST_WAITING = 10_000
-_TOGETHER_S = 0.25
+_BATCH_INTERVAL_S = 0.25
 """Spans are created in batches at this interval. Waking the thread per statement would cost several times more."""
 _CLOSE_S = 5.0
 _TAIL = 500
@@ -70,7 +70,7 @@ class Traces:
     def _make(self) -> None:
         is_closing = False
         while not is_closing:
-            is_closing = self._closing.wait(_TOGETHER_S)
+            is_closing = self._closing.wait(_BATCH_INTERVAL_S)
             while self._waiting:
                 self._trace(*self._waiting.popleft())
 

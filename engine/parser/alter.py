@@ -15,11 +15,11 @@ from ..errors import ProgrammingError
 from ..lazy import dataclass
 from ..types import quote_identifier
 from .brackets import comma_spans, find_word
-from .constraints import is_of_table
+from .constraints import is_table_constraint
 from .lexer import Kind, Lexeme, significant
 from .names import name_at
 from .target import start_of_target
-from .text_cache import by_text
+from .text_cache import cached_by_text
 from .words import Words
 
 _USAGE = "ALTER TABLE name DROP CONSTRAINT [IF EXISTS] name | RENAME CONSTRAINT name TO name"
@@ -63,7 +63,7 @@ _WITH_ARGUMENTS = {
     ("RESET", "SORTED", "BY"): Action.RESET_SORT_KEY,
     ("VALIDATE", "CONSTRAINT"): Action.VALIDATE_CONSTRAINT,
 }
-_OF_COLUMN = {
+_COLUMN_ACTIONS = {
     ("SET", "DEFAULT"): Action.SET_DEFAULT,
     ("DROP", "DEFAULT"): Action.DROP_DEFAULT,
     ("SET", "NOT", "NULL"): Action.SET_NOT_NULL,
@@ -130,7 +130,7 @@ class Alteration:
         return self.sql(self.type[: find_word(self.type, "COLLATE")])
 
 
-@by_text
+@cached_by_text
 def parse_alter(text: str) -> Alteration:
     """Parse any statement. For objects other than tables and views, only RENAME TO is recognized."""
     words = Words(text, _USAGE)
@@ -179,7 +179,7 @@ def _duckdb_action(words: Words, other: Alteration) -> Alteration:
 def _add(words: Words, parsed: Alteration) -> Alteration:
     is_conditional = words.take("IF", "NOT", "EXISTS")
     parsed = replace(parsed, is_conditional=is_conditional, item=words.lexemes[words.index :])
-    if is_of_table(parsed.item):
+    if is_table_constraint(parsed.item):
         return replace(parsed, action=Action.ADD_CONSTRAINT)
     return replace(parsed, action=Action.ADD_COLUMN, path=words.qualified_name())
 
@@ -206,7 +206,7 @@ def _rename(words: Words, parsed: Alteration) -> Alteration:
 
 
 def _alter_column(words: Words, parsed: Alteration) -> Alteration:
-    for keywords, action in _OF_COLUMN.items():
+    for keywords, action in _COLUMN_ACTIONS.items():
         if words.take(*keywords):
             return replace(parsed, action=action, expression=words.lexemes[words.index :])
     if words.take("SET"):

@@ -10,7 +10,7 @@ from ..types import quote_identifier, quote_string
 from .brackets import find_word
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .reader import Reader
-from .references import Reference, Sort, references
+from .references import Reference, ReferenceKind, references
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +72,7 @@ def view_query(text: str) -> str:
 def qualified(query: str, schema_of: Callable[[str], str]) -> str:
     """Schema-qualify the relation names in a query, so that no enclosing CTE can shadow them."""
     for one in reversed(references(significant(query)).names):
-        if one.sort is Sort.RELATION and len(one.name) == 1 and (schema := schema_of(one.name[0])):
+        if one.sort is ReferenceKind.RELATION and len(one.name) == 1 and (schema := schema_of(one.name[0])):
             name = f"{quote_identifier(schema)}.{quote_identifier(one.name[0])}"
             query = query[: one.start] + (quote_string(name) if one.in_string else name) + query[one.end :]
     return query
@@ -145,8 +145,8 @@ def _next_overload(lexemes: list[Lexeme], start: int, *, is_query: bool) -> int 
             closing = matching_parenthesis(lexemes, index)
             if closing is None:
                 return None
-            behind = [lexeme.upper for lexeme in lexemes[closing + 1 : closing + 3]]
-            is_list = behind[:1] == ["AS"] and (not is_query or behind[1:] == ["TABLE"])
+            following = [lexeme.upper for lexeme in lexemes[closing + 1 : closing + 3]]
+            is_list = following[:1] == ["AS"] and (not is_query or following[1:] == ["TABLE"])
             if index > start and lexemes[index - 1].text == "," and is_list:
                 return closing + 1
             index = closing

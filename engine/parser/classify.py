@@ -14,10 +14,10 @@ from enum import StrEnum
 from ..lazy import dataclass
 from .advisory import may_be_advisory
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
-from .locking import may_lock_rows
+from .locks import may_lock_rows
 from .names import after_condition, name_at
-from .text_cache import by_text
-from .writable_ctes import changes_within
+from .text_cache import cached_by_text
+from .writable_ctes import find_writable_ctes
 
 
 class StatementKind(StrEnum):
@@ -111,24 +111,24 @@ ADMIN_WORDS = frozenset(
 )
 """These words start admin commands, and no DuckDB statement."""
 
-_OF_CLUSTERS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
+_CLUSTER_VERBS = {"SET": "CLUSTER", "RESET": "CLUSTER", "ALTER": "NODE"}
 """These DuckDB keywords start an admin command when the mapped word follows."""
 
-_OF_GROUPS = frozenset({"CREATE", "ALTER", "DROP"})
+_DDL_VERBS = frozenset({"CREATE", "ALTER", "DROP"})
 """These words start an admin command when REPLICATION GROUP or SUBSCRIPTION follows."""
 
-_OF_VIEWS = _OF_GROUPS | {"COMMENT", "REFRESH"}
+_VIEW_VERBS = _DDL_VERBS | {"COMMENT", "REFRESH"}
 
-_OF_ALERTS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
+_ALERT_VERBS = frozenset({"CREATE", "ALTER", "DROP", "SET", "RESET", "SILENCE", "TEST"})
 """These words start an admin command when ALERT or GLOBAL ALERT_WEBHOOK follows."""
 
-_OF_ARCHIVE = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
+_ARCHIVE_VERBS = frozenset({"BACKUP", "VERIFY", "RESTORE", "PROMOTE", "SHOW", "SET", "RESET"})
 """These words can start admin commands about the archive."""
 _ARCHIVE_SETTINGS = frozenset(
     {"ARCHIVE", "ARCHIVE_KEY_FILE", "ARCHIVE_RETENTION", "ARCHIVE_BACKUP_INTERVAL", "ARCHIVE_CAPTURE"}
 )
 
-_BEGIN_OF_TASKS = {
+_TASK_VERBS = {
     **dict.fromkeys(("SPLIT", "REBALANCE", "REWRITE", "CONFIRM", "REVERSE", "WAIT", "RESHARD"), ""),
     **dict.fromkeys(("PAUSE", "RESUME", "CANCEL"), "TASK"),
     "MERGE": "SHARDS",
@@ -137,7 +137,7 @@ _BEGIN_OF_TASKS = {
 }
 """This maps the first words of resharding statements to the required second word, if any."""
 
-_OF_LAYOUTS = frozenset({"SHARD", "SHARDS", "REFERENCE", "COLOCATE", "ON", "MOVE"})
+_LAYOUT_ACTIONS = frozenset({"SHARD", "SHARDS", "REFERENCE", "COLOCATE", "ON", "MOVE"})
 """These ALTER TABLE actions move rows."""
 
 _SIMPLE = {
@@ -182,7 +182,7 @@ _SIMPLE = {
     **dict.fromkeys(ADMIN_WORDS, StatementKind.ADMIN),
 }
 
-_BEHIND_WITH = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
+_WRITES_AFTER_WITH = frozenset({"INSERT", "UPDATE", "DELETE", "MERGE"})
 _BEGIN_QUERY = frozenset({"SELECT", "FROM", "VALUES"})
 _CREATE_MODIFIERS = frozenset({"OR", "REPLACE", "TEMP", "TEMPORARY", "UNIQUE", "PERSISTENT", "RECURSIVE"})
 _DEFINITIONS = frozenset({"VIEW", "MACRO", "FUNCTION", "TYPE", "SCHEMA", "TRIGGER"})
@@ -200,7 +200,7 @@ CATALOG_LISTS = frozenset(
 )
 """SHOW accepts these lists, besides SLOW QUERIES and DuckDB's own. The admin command registry has the same."""
 
-BY_NAMES = {
+LIST_ALIASES = {
     "config": "settings",
     "workers": "pools",
     "servers": "nodes",
@@ -210,7 +210,7 @@ BY_NAMES = {
 }
 """These are SHOW's aliases for list names: PgBouncer's names, common synonyms and short forms."""
 
-OF_THE_MOMENT = frozenset(
+LIVE_LISTS = frozenset(
     {
         *("transactions", "locks", "deadlocks"),
         *("sessions", "clients", "progress", "stats", "pools", "state", "lists", "audit"),
@@ -232,31 +232,31 @@ def begins_as_write(text: str) -> bool:
     return _CHANGE.match(text) is not None
 
 
-@by_text
+@cached_by_text
 def classify(text: str) -> Classified:
     """Classify the single statement in `text`."""
     lexemes = significant(text)
     if not lexemes or all(lexeme.text == ";" for lexeme in lexemes):
         return Classified(StatementKind.EMPTY)
     first = lexemes[0].upper
-    if first in _OF_GROUPS and (secured := _row_security_kind(lexemes)):
+    if first in _DDL_VERBS and (secured := _row_security_kind(lexemes)):
         return Classified(StatementKind.ACCESS, object_kind=secured)
-    if first in _OF_VIEWS and _is_about_materialized_view(lexemes):
+    if first in _VIEW_VERBS and _is_about_materialized_view(lexemes):
         is_build = [lexeme.upper for lexeme in lexemes[:2]] == ["REFRESH", "INCREMENTAL"]
         return Classified(StatementKind.MATERIALIZED, object_kind="BUILD" if is_build else "")
     if _is_about_tasks(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="TASK")
-    if first in _OF_CLUSTERS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
+    if first in _CLUSTER_VERBS and (_is_about_cluster(lexemes) or _is_about_monitoring(lexemes)):
         return Classified(StatementKind.ADMIN)
-    if first in _OF_GROUPS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
+    if first in _DDL_VERBS and [lexeme.upper for lexeme in lexemes[1:3]] == ["REPLICATION", "GROUP"]:
         return Classified(StatementKind.ADMIN, object_kind="GROUP")
-    if first in (*_OF_GROUPS, "VERIFY") and [one.upper for one in lexemes[1:2]] == ["SUBSCRIPTION"]:
+    if first in (*_DDL_VERBS, "VERIFY") and [one.upper for one in lexemes[1:2]] == ["SUBSCRIPTION"]:
         return Classified(StatementKind.ADMIN, object_kind="SUBSCRIPTION")
     if first in ("CREATE", "DROP") and [lexeme.upper for lexeme in lexemes[1:2]] == ["DATABASE"]:
         return Classified(StatementKind.ADMIN, object_kind="DATABASE")
-    if first in _OF_ALERTS and _is_about_alerts(lexemes):
+    if first in _ALERT_VERBS and _is_about_alerts(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ALERT")
-    if first in _OF_ARCHIVE and _is_about_archive(lexemes):
+    if first in _ARCHIVE_VERBS and _is_about_archive(lexemes):
         return Classified(StatementKind.ADMIN, object_kind="ARCHIVE")
     if first in ("CREATE", "ALTER", "DROP") and _is_about_roles(lexemes):
         return Classified(StatementKind.ACCESS)
@@ -290,18 +290,18 @@ def _row_security_kind(lexemes: list[Lexeme]) -> str:
 def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
     """Return whether a statement reshards data or controls a resharding task."""
     first = lexemes[0].upper
-    if first not in _BEGIN_OF_TASKS:
+    if first not in _TASK_VERBS:
         return False
     words = [lexeme.upper or lexeme.text for lexeme in lexemes[:12]]
     if first == "MOVE" and len(words) < 4:
         return False  # A cursor may be named `shard`.
     if first != "ALTER":
-        return _BEGIN_OF_TASKS[first] in ("", *words[1:2])
+        return _TASK_VERBS[first] in ("", *words[1:2])
     found = name_at(lexemes, after_condition(lexemes, 2))
     if words[1:2] != ["TABLE"] or found is None:
         return False
     action, *rest = words[found[1] :] or [""]
-    return action in _OF_LAYOUTS or (
+    return action in _LAYOUT_ACTIONS or (
         action in ("ADD", "DROP") and rest[:2] in (["BOUND", "("], ["VALUES", "("])
     )
 
@@ -314,7 +314,7 @@ def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
 def _is_about_cluster(lexemes: list[Lexeme]) -> bool:
     """Detect SET CLUSTER name, RESET CLUSTER name and ALTER NODE, but not a setting named `cluster`."""
     second, third = ([lexeme.upper or lexeme.text for lexeme in lexemes[1:3]] + ["", ""])[:2]
-    return second == _OF_CLUSTERS[lexemes[0].upper] and third not in ("", ";", "=", "TO")
+    return second == _CLUSTER_VERBS[lexemes[0].upper] and third not in ("", ";", "=", "TO")
 
 
 def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
@@ -344,7 +344,7 @@ def _is_about_roles(lexemes: list[Lexeme]) -> bool:
 
 def _kind_of_query(text: str) -> StatementKind:
     """Distinguish plain queries from those that may lock, such as writable CTEs. The handler checks further."""
-    if changes_within(text):
+    if find_writable_ctes(text):
         return StatementKind.ROW_LOCKS
     if may_be_advisory(text):
         return StatementKind.ADVISORY
@@ -368,7 +368,7 @@ def _words_outside(lexemes: list[Lexeme]) -> Iterator[str]:
 def _classify_with(lexemes: list[Lexeme]) -> Classified:
     """Classify a WITH by the statement after its common table expressions."""
     for word in _words_outside(lexemes):
-        if word in _BEHIND_WITH:
+        if word in _WRITES_AFTER_WITH:
             return Classified(_SIMPLE[word])
         if word in _BEGIN_QUERY:
             break  # Later words may be columns named like statements.

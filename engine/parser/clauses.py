@@ -81,7 +81,7 @@ class ShardClause:
         return bool(self.groups or self.nodes or self.on_all_nodes)
 
     @property
-    def is_silent(self) -> bool:
+    def is_unspecified(self) -> bool:
         """Return whether the clauses leave sharding unspecified."""
         is_placed = bool(self.groups or self.nodes)
         return self.kind is None and self.shards is None and self.colocate_with is None and not is_placed

@@ -15,10 +15,10 @@ from .edits import blanked
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 
-_OF_TABLE = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
+_TABLE_CONSTRAINT_WORDS = frozenset({"CONSTRAINT", "FOREIGN", "UNIQUE", "PRIMARY", "CHECK"})
 """These words start a table constraint, whereas a column definition starts with its name."""
 
-_OF_ORDER = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
+_ORDER_WORDS = frozenset({"ASC", "DESC", "NULLS", "FIRST", "LAST"})
 
 ACTIONS = ("NO ACTION", "RESTRICT", "CASCADE", "SET NULL", "SET DEFAULT")
 """These are the actions of `ON DELETE` and `ON UPDATE`."""
@@ -114,9 +114,9 @@ def cut_foreign_keys(text: str, *, blanks: bool = False) -> tuple[str, list[Fore
     for number, item in enumerate(items):
         for clause in foreign_keys_in(item):
             start, end = clause.start, clause.end
-            if is_of_table(item) and number:  # Also remove the preceding comma.
+            if is_table_constraint(item) and number:  # Also remove the preceding comma.
                 start = items[number - 1][-1].end
-            elif is_of_table(item) and len(items) > 1:
+            elif is_table_constraint(item) and len(items) > 1:
                 end = items[1][0].start
             pieces += [
                 text[position:start].rstrip() if not blanks else text[position:start],
@@ -142,7 +142,7 @@ def names_in(item: list[Lexeme]) -> list[str]:
         if item[index].upper not in ("PRIMARY", "UNIQUE", "CHECK", "REFERENCES"):
             continue
         start = index
-        if item[index].upper == "REFERENCES" and is_of_table(item):
+        if item[index].upper == "REFERENCES" and is_table_constraint(item):
             start = next((at for at in range(index) if item[at].upper == "FOREIGN"), index)
         names.append(_name_before(item, start)[0] or "")
     return names
@@ -157,7 +157,7 @@ def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
     ]
 
 
-def behind_name(sql: str, word: str) -> str:
+def text_after_name(sql: str, word: str) -> str:
     """Return what follows the name after a keyword, in a statement that DuckDB has written."""
     lexemes = significant(sql)
     found = name_at(lexemes, [lexeme.upper for lexeme in lexemes].index(word) + 1)
@@ -174,9 +174,9 @@ def indexed_columns(sql: str) -> tuple[str, ...]:
     return tuple(part[0].identifier if len(part) == 1 else "" for part in parts)
 
 
-def is_of_table(item: list[Lexeme]) -> bool:
+def is_table_constraint(item: list[Lexeme]) -> bool:
     """Return whether an item is a table constraint and not a column definition."""
-    return bool(item) and item[0].upper in _OF_TABLE
+    return bool(item) and item[0].upper in _TABLE_CONSTRAINT_WORDS
 
 
 def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
@@ -186,10 +186,10 @@ def foreign_keys_in(item: list[Lexeme]) -> Iterator[ForeignKeyClause]:
             continue
         start = index
         columns: tuple[str, ...] = (item[0].identifier,)
-        if is_of_table(item):
+        if is_table_constraint(item):
             start = next((at for at in range(index) if item[at].upper == "FOREIGN"), index)
-            columns, behind = _columns(item, start + 2)
-            if behind != index:
+            columns, next_index = _columns(item, start + 2)
+            if next_index != index:
                 raise _syntax_error(item[index])
         name, start = _name_before(item, start)
         yield _clause(item, index, name, columns, start)
@@ -208,12 +208,12 @@ def unique_keys_in(item: list[Lexeme]) -> Iterator[UniqueClause]:
             continue
         name, start = _name_before(item, index)
         columns: tuple[str, ...] = (item[0].identifier,)
-        behind = index + 1 + is_primary
-        if is_of_table(item):
-            columns, behind = _columns(item, behind)
-        deferrable, deferred, at = _timing(item, behind)
+        next_index = index + 1 + is_primary
+        if is_table_constraint(item):
+            columns, next_index = _columns(item, next_index)
+        deferrable, deferred, at = _timing(item, next_index)
         end = item[at - 1].end
-        timing = (item[behind - 1].end, end)
+        timing = (item[next_index - 1].end, end)
         yield UniqueClause(name, columns, item[start].start, end, is_primary, deferrable, deferred, timing)
 
 
@@ -228,11 +228,11 @@ def without_unique_keys(text: str, is_cut: Callable[[UniqueClause], bool]) -> tu
     required = {name.lower() for clause in found if clause.is_primary for name in clause.columns}
     written: list[str] = []
     for item, clauses in zip(items, by_item, strict=True):
-        if item and not (clauses and is_of_table(item)):
+        if item and not (clauses and is_table_constraint(item)):
             own = blanked(text, [(clause.start, clause.end) for clause in clauses])[
                 item[0].start : item[-1].end
             ]
-            is_required = not is_of_table(item) and item[0].identifier.lower() in required
+            is_required = not is_table_constraint(item) and item[0].identifier.lower() in required
             written.append(own + " NOT NULL" * (is_required and not spans_of(item, "NOT", "NULL")))
     return f"({', '.join(written)})" if found else text, found
 
@@ -254,7 +254,7 @@ def index_clause(sql: str, lexemes: list[Lexeme]) -> IndexClause | None:
     columns: list[str] = []
     parts: list[str] = []
     for item in items_of(lexemes[opening:closing]):
-        while len(item) > 1 and item[-1].upper in _OF_ORDER:
+        while len(item) > 1 and item[-1].upper in _ORDER_WORDS:
             item.pop()
         if not item:
             return None
@@ -305,7 +305,7 @@ def _timing(item: list[Lexeme], at: int) -> tuple[bool, bool, int]:
 
 def _outermost(item: list[Lexeme]) -> Iterator[int]:
     """Yield the indexes of an item's top-level lexemes, except the column name."""
-    return (at for at in outermost(item) if at > 0 or is_of_table(item))
+    return (at for at in outermost(item) if at > 0 or is_table_constraint(item))
 
 
 def _name_before(item: list[Lexeme], index: int) -> tuple[str | None, int]:

@@ -59,7 +59,7 @@ _SPELLINGS = {
     ("JSONB",): "jsonb",
 }
 _LONGEST = 3
-_OF_DUCKDB = {
+_DUCKDB_TYPES = {
     "varchar": "VARCHAR",
     "char": "VARCHAR",
     "bpchar": "VARCHAR",
@@ -76,7 +76,7 @@ _FORGOTTEN = frozenset(
     {"varchar", "char", "bpchar", "varbit", "bit", "timestamp", "timestamptz", "time", "timetz"}
 )
 """DuckDB drops the modifiers of these types, or turns them into another type."""
-_BEHIND_TYPE = frozenset(
+_WORDS_AFTER_TYPE = frozenset(
     {
         "NOT",
         "NULL",
@@ -117,7 +117,7 @@ class WrittenType:
             return "FLOAT" if self.modifiers and self.modifiers[0] <= _BITS_OF_REAL else "DOUBLE"
         if self.name == "numeric" and not self.modifiers:
             return NUMERIC
-        return _OF_DUCKDB.get(self.name) or self._with_modifiers(self.name.upper())
+        return _DUCKDB_TYPES.get(self.name) or self._with_modifiers(self.name.upper())
 
     @property
     def declared(self) -> str:
@@ -171,7 +171,7 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
     return [(column, known) for column, known in found if known.is_other]
 
 
-def with_types_in_full(sql: str) -> str:
+def qualify_postgresql_types(sql: str) -> str:
     """Add the `postgresql.` qualifier to the types that `types_of_postgresql` finds."""
     return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
 
@@ -249,7 +249,9 @@ def _type_spans(sql: str) -> Iterator[tuple[str, int, int]]:
 def _ends_type(reader: Reader, index: int, depth: int) -> bool:
     """Return whether the lexeme at `index` is past the end of a type that began at `depth`."""
     at = reader.depths[index]
-    return at < depth or (at == depth and (reader.word(index) in _BEHIND_TYPE or reader.symbol(index) == ","))
+    return at < depth or (
+        at == depth and (reader.word(index) in _WORDS_AFTER_TYPE or reader.symbol(index) == ",")
+    )
 
 
 def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
@@ -262,11 +264,11 @@ def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
     found = name_at(lexemes, start)
     if found is None:
         return
-    behind = found[1]
+    after = found[1]
     if words[0] == "CREATE":
-        yield from _created(lexemes, behind)
+        yield from _created(lexemes, after)
     elif words[0] == "ALTER":
-        yield from _altered(lexemes, words, behind)
+        yield from _altered(lexemes, words, after)
 
 
 def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
@@ -314,9 +316,9 @@ def type_at(lexemes: Sequence[Lexeme], index: int) -> WrittenType | None:
             return None
         modifiers = tuple(map(int, inside))
         index = closing + 1
-    behind = [lexeme.upper for lexeme in lexemes[index : index + 3]]
-    if name in ("timestamp", "time") and behind in (["WITH", "TIME", "ZONE"], ["WITHOUT", "TIME", "ZONE"]):
-        name += "tz" if behind[0] == "WITH" else ""
+    after = [lexeme.upper for lexeme in lexemes[index : index + 3]]
+    if name in ("timestamp", "time") and after in (["WITH", "TIME", "ZONE"], ["WITHOUT", "TIME", "ZONE"]):
+        name += "tz" if after[0] == "WITH" else ""
         index += 3
     return WrittenType(name, modifiers, _depth(lexemes, index), start, lexemes[index - 1].end, is_postgresql)
 

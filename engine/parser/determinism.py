@@ -49,7 +49,7 @@ FUNCTIONS = _words(
 )
 """These functions depend only on their arguments and the settings, and are bit-identical on every machine."""
 
-STEADY_FUNCTIONS = FUNCTIONS | _words(
+STABLE_FUNCTIONS = FUNCTIONS | _words(
     """
     acos acosh add aggregate any_value apply approx_count_distinct approx_quantile approx_top_k arbitrary arg_max
     arg_max_null arg_min arg_min_null argmax argmin array_agg array_aggregate array_apply array_cat
@@ -143,15 +143,15 @@ def is_replayable(text: str, defaults: Iterable[str] = (), own: Iterable[str] = 
     if verb not in ("INSERT", "UPDATE", "DELETE") or (verb == "INSERT" and "VALUES" not in words):
         return False
     if (verb == "INSERT" or "DEFAULT" in words) and not all(
-        _is_steady(significant(default), names) for default in defaults
+        _is_deterministic(significant(default), names) for default in defaults
     ):
         return False
-    return _is_steady(lexemes, names)
+    return _is_deterministic(lexemes, names)
 
 
 def is_replayable_expression(text: str, own: Iterable[str] = ()) -> bool:
     """Return whether a constant or single-row expression is deterministic."""
-    return _is_steady(significant(text), frozenset(own))
+    return _is_deterministic(significant(text), frozenset(own))
 
 
 def mentions_time_zone(text: str, types: Iterable[str], parameters: Parameters) -> bool:
@@ -209,13 +209,13 @@ def without_instants(text: str) -> str:
     return edited(text, (Edit(one.start, one.end, "NULL") for one in instants(text)))
 
 
-def _is_steady(lexemes: Sequence[Lexeme], own: frozenset[str]) -> bool:
+def _is_deterministic(lexemes: Sequence[Lexeme], user_names: frozenset[str]) -> bool:
     """Return whether the lexemes contain only deterministic constructs."""
     listed = _before_column_list(lexemes) | _of_value_lists(lexemes)
     opened: list[str] = []
     for index, lexeme in enumerate(lexemes):
         kind, text = lexeme.kind, lexeme.text
-        if own and lexeme.identifier.lower() in own:
+        if user_names and lexeme.identifier.lower() in user_names:
             return False
         if kind is Kind.SYMBOL and _INEXACT.search(text):
             return False
@@ -290,7 +290,7 @@ def _before_column_list(lexemes: Sequence[Lexeme]) -> set[int]:
     found = name_at(list(lexemes), into + 1) if into is not None else None
     if found is None:
         return set()
-    behind = found[1]
-    if behind < len(lexemes) and lexemes[behind].upper == "AS":
-        return {behind - 1, behind + 1}
-    return {behind - 1}
+    next_index = found[1]
+    if next_index < len(lexemes) and lexemes[next_index].upper == "AS":
+        return {next_index - 1, next_index + 1}
+    return {next_index - 1}

@@ -14,7 +14,7 @@ from ..lazy import dataclass
 from .lexer import Kind, significant
 from .names import name_at
 from .reader import Piece, Reader, assignments
-from .text_cache import by_text
+from .text_cache import cached_by_text
 
 _AFTER_RELATION = frozenset(
     ") , CROSS FULL GROUP INNER JOIN LEFT LIMIT NATURAL ON ORDER RIGHT USING WHERE".split()  # noqa: SIM905
@@ -64,8 +64,8 @@ class Clause:
 
 
 @dataclass(frozen=True, slots=True)
-class ChangeParts:
-    """`ChangeParts` holds a parsed UPDATE, DELETE or MERGE.
+class DmlParts:
+    """`DmlParts` holds a parsed UPDATE, DELETE or MERGE.
 
     `prefix` is a leading WITH. `target_start` and `target_end` span the target's name. `source` follows FROM or USING.
     `condition` follows WHERE or ON; alternatively, `using` is the parenthesized list of `USING (…)`. `returning`
@@ -85,8 +85,8 @@ class ChangeParts:
     returning: Piece | None = None
 
 
-@by_text
-def parse_change(text: str) -> ChangeParts | None:
+@cached_by_text
+def parse_dml(text: str) -> DmlParts | None:
     """Parse an UPDATE, DELETE or MERGE, or return None for an unrecognized form."""
     reader = Reader(text)
     start = reader.find(0, "UPDATE", "DELETE", "MERGE")
@@ -101,15 +101,15 @@ def parse_change(text: str) -> ChangeParts | None:
     found = name_at(reader.lexemes, index)
     if found is None:
         return None
-    name, behind = found
-    alias, rest = _alias(reader, behind)
+    name, after = found
+    alias, rest = _alias(reader, after)
     lexemes = reader.lexemes
-    head = ChangeParts(
+    head = DmlParts(
         verb,
         Piece(text[: lexemes[start].start], 0),
         name,
         lexemes[index].start,
-        lexemes[behind - 1].end,
+        lexemes[after - 1].end,
         alias,
         (),
     )
@@ -127,9 +127,7 @@ def _alias(reader: Reader, index: int) -> tuple[str | None, int]:
     return None, index
 
 
-def _with_tail(
-    reader: Reader, head: ChangeParts, clause: Clause, source: int | None, index: int
-) -> ChangeParts:
+def _with_tail(reader: Reader, head: DmlParts, clause: Clause, source: int | None, index: int) -> DmlParts:
     """Parse the source, WHERE and RETURNING. `source` is the index after FROM or USING, if any."""
     end = reader.end
     returning = reader.find(index, "RETURNING")
@@ -145,27 +143,27 @@ def _with_tail(
     )
 
 
-def _update(reader: Reader, head: ChangeParts, index: int) -> ChangeParts | None:
+def _update(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
     if reader.word(index) != "SET":
         return None
-    behind = reader.find(index, "FROM", "WHERE", "RETURNING")
-    set_end = reader.end if behind is None else behind
+    after = reader.find(index, "FROM", "WHERE", "RETURNING")
+    set_end = reader.end if after is None else after
     assigned = assignments(reader, index + 1, set_end)
     if assigned is None:
         return None
     clause = Clause(Match.MATCHED, Action.UPDATE, None, *assigned)
-    source = behind + 1 if behind is not None and reader.word(behind) == "FROM" else None
+    source = after + 1 if after is not None and reader.word(after) == "FROM" else None
     return _with_tail(reader, head, clause, source, set_end)
 
 
-def _delete(reader: Reader, head: ChangeParts, index: int) -> ChangeParts | None:
+def _delete(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
     if index < reader.end and reader.word(index) not in ("USING", "WHERE", "RETURNING"):
         return None
     source = index + 1 if reader.word(index) == "USING" else None
     return _with_tail(reader, head, Clause(Match.MATCHED, Action.DELETE), source, index)
 
 
-def _merge(reader: Reader, head: ChangeParts, index: int) -> ChangeParts | None:
+def _merge(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
     first_when = reader.find(index, "WHEN")
     if reader.word(index) != "USING" or first_when is None:
         return None
@@ -188,14 +186,14 @@ def _merge(reader: Reader, head: ChangeParts, index: int) -> ChangeParts | None:
             return None
         clauses.append(clause)
         start = following
-    behind = reader.piece(join + 1, first_when)
+    after = reader.piece(join + 1, first_when)
     is_on = reader.word(join) == "ON"
     return replace(
         head,
         clauses=tuple(clauses),
         source=reader.piece(index + 1, join),
-        condition=behind if is_on else None,
-        using=None if is_on else behind,
+        condition=after if is_on else None,
+        using=None if is_on else after,
         returning=None if returning is None else reader.piece(returning + 1, reader.end),
     )
 
@@ -245,11 +243,11 @@ def relation_name(source: str) -> str | None:
         if closing is None:
             return None
         index = closing + 1
-    alias, behind = _alias(reader, index)
-    if reader.symbol(behind) == "(" and alias is not None:
-        closing = reader.closing(behind)
-        behind = reader.end if closing is None else closing + 1
-    if behind < reader.end:
+    alias, after = _alias(reader, index)
+    if reader.symbol(after) == "(" and alias is not None:
+        closing = reader.closing(after)
+        after = reader.end if closing is None else closing + 1
+    if after < reader.end:
         return None
     return alias or name or (_UNNAMED if reader.word(1) in _QUERIES else None)
 
@@ -331,13 +329,13 @@ def _names_relation(reader: Reader, index: int) -> bool:
     for before in range(index - 1, -1, -1):
         if reader.depths[before] < depth:
             return False
-        if reader.depths[before] == depth and reader.word(before) in _IN_FROM | _BEHIND_FROM:
+        if reader.depths[before] == depth and reader.word(before) in _IN_FROM | _OUTSIDE_FROM:
             return reader.word(before) in _IN_FROM
     return False
 
 
 _IN_FROM = frozenset({"FROM", "JOIN", "USING"})
-_BEHIND_FROM = frozenset({"SELECT", "ON", "WHERE", "BY", "HAVING", "QUALIFY", "LIMIT", "OFFSET", "VALUES"})
+_OUTSIDE_FROM = frozenset({"SELECT", "ON", "WHERE", "BY", "HAVING", "QUALIFY", "LIMIT", "OFFSET", "VALUES"})
 
 
 def _star(reader: Reader, index: int) -> Star:

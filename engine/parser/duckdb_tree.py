@@ -27,8 +27,8 @@ def parts_of(node: dict[str, Any], seen: frozenset[str]) -> Iterator[tuple[str, 
         yield "cte_map", entry["value"], seen
         seen |= {folded(str(entry["key"]))}
     is_recursive = node.get("type") == "RECURSIVE_CTE_NODE"
-    behind = seen | {folded(str(node["cte_name"]))} if is_recursive else seen
+    recursive_scope = seen | {folded(str(node["cte_name"]))} if is_recursive else seen
     for key, part in node.items():
         if key != "cte_map":
             # The anchor of a recursive CTE cannot refer to that CTE.
-            yield key, part, seen if key == "left" else behind
+            yield key, part, seen if key == "left" else recursive_scope

@@ -27,7 +27,7 @@ def milliseconds(value: str, name: str) -> int:
     )
 
 
-def shown(amount_ms: int) -> str:
+def format_duration(amount_ms: int) -> str:
     """Format a duration in the largest unit that divides it, such as `1min`. Zero is `0`."""
     if not amount_ms:
         return "0"

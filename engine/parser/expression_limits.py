@@ -14,7 +14,7 @@ from .lexer import Kind, Lexeme, significant
 
 MAX_OPERATORS = 500
 """A chain may have this many operators, including those nested in its operands."""
-MAX_ROWS = 4
+MAX_CHAINS = 4
 """A statement may have this many maximum-length chains, or more shorter ones."""
 
 _MARKS = "+-*/%^|&~@<>=!.[:"
@@ -40,7 +40,7 @@ def check(text: str) -> None:
 
 
 @dataclass(slots=True)
-class _Row:
+class _Chain:
     """This counts an expression's operator chain.
 
     `within` is the longest chain in an operand, and `longest` the longest in the preceding expressions.
@@ -59,31 +59,31 @@ class _Row:
 
 
 def _check_operators(lexemes: list[Lexeme]) -> None:
-    rows = [_Row()]
+    chains = [_Chain()]
     cost = 0
     before = ["", ""]
     for lexeme in lexemes:
-        row = rows[-1]
+        chain = chains[-1]
         mark = lexeme.text if lexeme.kind is Kind.SYMBOL else lexeme.upper
         if mark in _OPENING:
-            row.operators += mark == "["
-            rows.append(_Row())
+            chain.operators += mark == "["
+            chains.append(_Chain())
         elif mark in _CLOSING:
-            cost += row.end()
-            if len(rows) > 1:
-                rows.pop()
-                rows[-1].within = max(rows[-1].within, row.longest + 1)
+            cost += chain.end()
+            if len(chains) > 1:
+                chains.pop()
+                chains[-1].within = max(chains[-1].within, chain.longest + 1)
         elif mark in (",", ";") or mark in _PARTS:
-            cost += row.end()
+            cost += chain.end()
         elif mark == ".":
-            row.operators += before[0] == "."  # The first dot only separates a table from its column.
+            chain.operators += before[0] == "."  # The first dot only separates a table from its column.
         elif lexeme.kind is Kind.SYMBOL or mark in _OPERATORS:
-            row.operators += 1
-        if row.operators + row.within > MAX_OPERATORS or cost > MAX_ROWS * MAX_OPERATORS**3:
+            chain.operators += 1
+        if chain.operators + chain.within > MAX_OPERATORS or cost > MAX_CHAINS * MAX_OPERATORS**3:
             raise ProgrammingError(
                 "statement has too many chained operators",
                 sqlstate="54001",
-                hint=f"The limit is {MAX_OPERATORS} operators per expression and {MAX_ROWS} such expressions per "
+                hint=f"The limit is {MAX_OPERATORS} operators per expression and {MAX_CHAINS} such expressions per "
                 "statement. Compute parts of the expression in a subquery, or put the values into a table or "
                 "a list.",
                 position=lexeme.start + 1,

@@ -9,7 +9,7 @@ from .equalities import Equalities, equalities
 from .lexer import Kind
 from .names import name_at
 from .reader import Reader
-from .text_cache import by_text
+from .text_cache import cached_by_text
 
 _ENDS_WHERE = frozenset(
     {
@@ -56,7 +56,7 @@ class FilteredTable:
     equal: Equalities
 
 
-@by_text
+@cached_by_text
 def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
     """Return the filtered tables, in text order, of a query whose parameters are numbered."""
     reader = Reader(sql)

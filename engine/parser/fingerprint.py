@@ -13,7 +13,7 @@ from itertools import count
 
 from ..lazy import regex
 from .edits import with_parameters_replaced
-from .text_cache import LONGEST_TEXT, by_text
+from .text_cache import LONGEST_TEXT, cached_by_text
 
 # Text without literals is matched in maximal runs, because each match costs a fraction of a microsecond.
 _PART = regex(
@@ -33,7 +33,7 @@ _PART = regex(
 _FIXED, _STRING, _NUMBER = 1, 2, 3
 
 
-@by_text
+@cached_by_text
 def fingerprint(text: str) -> tuple[str, tuple[str, ...]] | None:
     """Return a text's shape and its literals as written, or None if it is too unusual for the fast path."""
     if len(text) > LONGEST_TEXT:

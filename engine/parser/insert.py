@@ -11,7 +11,7 @@ from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .reader import Reader, assignments
 from .returning import split_returning
-from .text_cache import by_text
+from .text_cache import cached_by_text
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,14 +139,14 @@ def without_conflict_target(text: str) -> str:
     do = reader.find(0, "DO") if reader.word(0) == "ON" else None
     if do is None or do == 2:
         return text
-    behind = reader.find(2, "WHERE", end=do) or do
-    if reader.symbol(2) == "(" and reader.names(3, behind - 1) is not None:
+    after = reader.find(2, "WHERE", end=do) or do
+    if reader.symbol(2) == "(" and reader.names(3, after - 1) is not None:
         return text
-    start, end = (tail_at + reader.lexemes[at].start for at in (2, behind))
+    start, end = (tail_at + reader.lexemes[at].start for at in (2, after))
     return text[:start] + "(a)".ljust(end - start) + text[end:]
 
 
-@by_text
+@cached_by_text
 def parse_insert(text: str) -> InsertParts | None:
     """Parse an INSERT, or return None for an unrecognized form."""
     lexemes = significant(text)
@@ -198,7 +198,7 @@ def parse_insert(text: str) -> InsertParts | None:
     )
 
 
-@by_text
+@cached_by_text
 def parse_copy(text: str) -> CopyParts | None:
     """Parse a COPY … FROM, or return None for an unrecognized form."""
     lexemes = significant(text)
@@ -283,10 +283,10 @@ def _tail(lexemes: list[Lexeme], index: int) -> int:
     """Return the index of ON CONFLICT or RETURNING, or the number of lexemes."""
     conflict = index
     while (at := find_word(lexemes, "ON", start=conflict)) is not None:
-        behind = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
+        after = "".join(lexeme.text for lexeme in lexemes[at + 2 : at + 3])
         # Otherwise this is a join condition on a column named `conflict`.
-        is_named = behind.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
-        if _upper(lexemes, at + 1) == "CONFLICT" and (behind.upper() in ("DO", "(") or is_named):
+        is_named = after.upper() == "ON" and _upper(lexemes, at + 3) == "CONSTRAINT"
+        if _upper(lexemes, at + 1) == "CONFLICT" and (after.upper() in ("DO", "(") or is_named):
             return at
         conflict = at + 1
     returning = find_word(lexemes, "RETURNING", start=index)

@@ -14,7 +14,7 @@ class Isolation(StrEnum):
     SERIALIZABLE = "serializable"
 
     @property
-    def sees_anew(self) -> bool:
+    def has_statement_snapshots(self) -> bool:
         """Return whether each statement takes a new snapshot and retains nothing from its reads."""
         return self in (Isolation.READ_UNCOMMITTED, Isolation.READ_COMMITTED)
 

@@ -128,17 +128,17 @@ _LONG = 16_384
 
 def scan(text: str) -> list[Lexeme]:
     """Return all lexemes of `text` in order, including comments but not whitespace."""
-    return list(_remembered(text) if len(text) <= _LONG else _remembered_long(text))
+    return list(_scan_cached(text) if len(text) <= _LONG else _scan_long_cached(text))
 
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
-def _remembered(text: str) -> tuple[Lexeme, ...]:
+def _scan_cached(text: str) -> tuple[Lexeme, ...]:
     """Lex a text with caching, because several parts of the planner scan the same statement."""
     return tuple(read_lexemes(text))
 
 
 @lru_cache(maxsize=_REMEMBERED_LONG_TEXTS)
-def _remembered_long(text: str) -> tuple[Lexeme, ...]:
+def _scan_long_cached(text: str) -> tuple[Lexeme, ...]:
     """Lex a long text with a smaller cache, because lexemes take more memory than their text."""
     return tuple(read_lexemes(text))
 

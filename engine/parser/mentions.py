@@ -7,7 +7,7 @@ from itertools import pairwise
 from .lexer import Kind, Lexeme, matching_parenthesis, significant
 from .names import name_at
 from .references import References, references
-from .text_cache import by_text
+from .text_cache import cached_by_text
 
 _QUERY_WORDS = frozenset({"SELECT", "FROM", "WITH"})
 """In DDL, these words indicate an embedded query."""
@@ -24,7 +24,7 @@ def keywords(sql: str) -> set[str]:
     return {lexeme.upper for lexeme in significant(sql)}
 
 
-@by_text
+@cached_by_text
 def references_in(sql: str) -> References:
     """Return the relations, functions, sequences and types that a text uses."""
     return references(significant(sql))

@@ -68,16 +68,16 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
         lexemes[at].upper == "ON" for at in level
     ):
         return None  # This is standard SQL's PIVOT, which always lists its values.
-    behind = (matching_parenthesis(lexemes, level[-1]) if lexemes[level[-1]].text == "(" else None) or level[
-        -1
-    ]
+    last_index = (
+        matching_parenthesis(lexemes, level[-1]) if lexemes[level[-1]].text == "(" else None
+    ) or level[-1]
     on = max(at for at in level if lexemes[at].upper == "ON")
     if (
         any(lexemes[at].upper == "FOR" for at in _level(lexemes, pivot + 2))
         and lexemes[pivot + 1].text == "("
     ):
         return None
-    stop = next((at for at in level if at > on and lexemes[at].upper in _ENDS), behind + 1)
+    stop = next((at for at in level if at > on and lexemes[at].upper in _ENDS), last_index + 1)
     level = _outermost(lexemes, [at for at in level if on < at < stop])
     commas = [at for at in level if lexemes[at].text == ","]
     for start, end in zip((at + 1 for at in (on, *commas)), (*commas, stop), strict=True):
@@ -96,11 +96,11 @@ def _listed(sql: str, lexemes: list[Lexeme], pivot: int, ask: Callable[[str], Se
         whole = (
             sql[lexemes[pivot].start : lexemes[start].start]
             + listed
-            + sql[lexemes[end - 1].end : lexemes[behind].end]
+            + sql[lexemes[end - 1].end : lexemes[last_index].end]
         )
         if not values:  # A list cannot be empty.
             whole = f"SELECT COLUMNS(lambda name: NOT contains(name, '{_NO_VALUE}')) FROM ({whole})"
-        return sql[: lexemes[pivot].start] + whole + sql[lexemes[behind].end :]
+        return sql[: lexemes[pivot].start] + whole + sql[lexemes[last_index].end :]
     return None
 
 

@@ -17,7 +17,7 @@ from .lexer import Kind, Lexeme, significant
 from .names import folded, name_at
 
 
-class Sort(Enum):
+class ReferenceKind(Enum):
     """This is the kind of object that a name refers to. Objects of different kinds may share a name."""
 
     RELATION = "relation"
@@ -39,7 +39,7 @@ class Reference:
     - `is_source` marks a function in FROM, or a type that supplies a PIVOT's values.
     """
 
-    sort: Sort
+    sort: ReferenceKind
     name: tuple[str, ...]
     start: int
     end: int
@@ -122,10 +122,10 @@ _NO_CALLS = frozenset(
 """A parenthesis after these words starts an operand, not an argument list."""
 _NAMES = (Kind.WORD, Kind.QUOTED)
 _IN_STRINGS = {
-    **dict.fromkeys(("NEXTVAL", "CURRVAL", "SETVAL"), Sort.SEQUENCE),
+    **dict.fromkeys(("NEXTVAL", "CURRVAL", "SETVAL"), ReferenceKind.SEQUENCE),
     **dict.fromkeys(
         ("PRAGMA_TABLE_INFO", "PRAGMA_STORAGE_INFO", "PRAGMA_SHOW", "DUCKDB_TABLE_SAMPLE", "QUERY_TABLE"),
-        Sort.RELATION,
+        ReferenceKind.RELATION,
     ),
 }
 """These functions take an object name as their first argument."""
@@ -139,16 +139,16 @@ def references(lexemes: list[Lexeme], start: int = 0, *, has_columns: bool = Fal
     return _Reader(lexemes, start if has_columns else -1).read(start)
 
 
-def reference_at(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[Reference, int] | None:
+def reference_at(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tuple[Reference, int] | None:
     """Return the name at `index` and the next index, or None. DuckDB accepts a string as a relation name."""
     found = name_at(lexemes, index)
     if found is not None:
         return Reference(sort, found[0], lexemes[index].start, lexemes[found[1] - 1].end), found[1]
-    text = lexemes[index].string if index < len(lexemes) and sort is Sort.RELATION else None
+    text = lexemes[index].string if index < len(lexemes) and sort is ReferenceKind.RELATION else None
     return (Reference(sort, (text,), lexemes[index].start, lexemes[index].end), index + 1) if text else None
 
 
-def in_string(lexeme: Lexeme, sort: Sort) -> list[Reference]:
+def in_string(lexeme: Lexeme, sort: ReferenceKind) -> list[Reference]:
     """Return the reference that a string literal names, as a possibly empty list."""
     inside = significant(lexeme.string or "")
     found = name_at(inside, 0)
@@ -205,7 +205,7 @@ class _Reader:
         calls = self._found.names and self._found.names[-1].end == self._lexemes[index - 1].end
         if self._word(index) == "(" and not (calls and inner.call not in _NO_CALLS):
             level.operand = index
-        is_type = calls and self._found.names[-1].sort is Sort.TYPE
+        is_type = calls and self._found.names[-1].sort is ReferenceKind.TYPE
         if level.wants == _SOURCE:
             inner.clause, inner.wants = _Clause.FROM, _SOURCE
         elif index == self._columns_at or (is_type and inner.call in ("STRUCT", "UNION", "ROW")):
@@ -261,7 +261,7 @@ class _Reader:
             self._begin(level, _Clause.FROM, index, _SOURCE)
         elif word == "ON" and in_from:
             level.clause = _Clause.ON
-        elif word == "WITH" and self._begins_expressions(index):
+        elif word == "WITH" and self._begins_ctes(index):
             level.is_recursive = behind == "RECURSIVE"
             self._begin(level, _Clause.WITH, index + level.is_recursive)
         elif word == "REFERENCES":
@@ -308,7 +308,7 @@ class _Reader:
             return False
         return level.verb != "COPY" and (level.call not in _WITH_FROM or bool(level.verb))
 
-    def _begins_expressions(self, index: int) -> bool:
+    def _begins_ctes(self, index: int) -> bool:
         """Return whether CTEs follow the WITH at `index`."""
         first, second = self._word(index + 1), self._word(index + 2)
         is_other = first == "ORDINALITY" or self._word(index - 1) == "COLOCATE"
@@ -321,12 +321,12 @@ class _Reader:
         if self._word(index + 1) == ":":
             return index + 2  # Skip a prefix alias.
         wants, level.wants = level.wants, ""
-        found = reference_at(self._lexemes, index, Sort.RELATION)
+        found = reference_at(self._lexemes, index, ReferenceKind.RELATION)
         if found is None:
             return index + 1
         reference, behind = found
         if wants == _SOURCE and self._word(behind) == "(":
-            self._call(replace(reference, sort=Sort.FUNCTION, is_source=True), behind)
+            self._call(replace(reference, sort=ReferenceKind.FUNCTION, is_source=True), behind)
         elif (
             len(reference.name) > 1 or wants != _SOURCE or folded(reference.name[0]) not in level.expressions
         ):
@@ -336,7 +336,7 @@ class _Reader:
     def _name(self, level: _Level, index: int) -> int:
         """Consume a name that is not a relation, and return the next index."""
         lexemes = self._lexemes
-        found = reference_at(lexemes, index, Sort.FUNCTION)
+        found = reference_at(lexemes, index, ReferenceKind.FUNCTION)
         if found is None:
             return index + 1
         reference, behind = found
@@ -346,7 +346,7 @@ class _Reader:
                 level.defined = folded(reference.name[-1])
         elif is_literal or self._is_type(level, index):
             self._found.names.append(
-                replace(reference, sort=Sort.TYPE, is_source=self._word(index - 1) == "IN")
+                replace(reference, sort=ReferenceKind.TYPE, is_source=self._word(index - 1) == "IN")
             )
         elif self._word(behind) == "(" and level.clause is not _Clause.FROM:
             if self._word(behind - 2) == ".":

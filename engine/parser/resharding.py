@@ -39,8 +39,8 @@ class Verb(StrEnum):
     STEP = "RESHARD STEP"
 
 
-OF_TASKS = (Verb.PAUSE, Verb.RESUME, Verb.CANCEL, Verb.CONFIRM, Verb.REVERSE, Verb.WAIT)
-OF_ALTER = (Verb.ALTER, Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND, Verb.MOVE_VALUES)
+TASK_VERBS = (Verb.PAUSE, Verb.RESUME, Verb.CANCEL, Verb.CONFIRM, Verb.REVERSE, Verb.WAIT)
+ALTER_VERBS = (Verb.ALTER, Verb.ADD_BOUND, Verb.DROP_BOUND, Verb.MOVE_BOUND, Verb.MOVE_VALUES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,7 +98,7 @@ class _Parser(ClauseParser):
             raise self.error("a resharding statement (see HELP)")
         if verb is Verb.STEP:
             return Request(verb)
-        if verb in OF_TASKS:
+        if verb in TASK_VERBS:
             self.fields["numbers"] = (self.number(),)
         elif verb is Verb.ALTER:
             verb = self.alteration()
@@ -106,7 +106,7 @@ class _Parser(ClauseParser):
             self.of_shards(verb)
         elif self.current.text not in ("", ";") and self.current.upper not in ("CHECK", "NOWAIT"):
             self.fields["table"] = self.qualified_name()
-        is_check = verb not in OF_TASKS and self.take("CHECK")
+        is_check = verb not in TASK_VERBS and self.take("CHECK")
         is_nowait = not is_check and verb is not Verb.WAIT and self.take("NOWAIT")
         end = self.lexemes[self.index - 1].end
         self.take(";")

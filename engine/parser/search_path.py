@@ -16,7 +16,7 @@ _PART = regex(r'\s*(?:"((?:[^"]|"")+)"|([^".,]*[^".,\s]))\s*([.,]|$)')
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class PathEntry:
     """This is one search path entry, as written. An empty `database` means the one with the sharded tables."""
 
     database: str
@@ -34,18 +34,18 @@ class SearchPath:
     `ends_in_main` also searches the current database's `main` last, as DuckDB does and PostgreSQL does not.
     """
 
-    places: tuple[Place, ...] = ()
+    places: tuple[PathEntry, ...] = ()
     ends_in_main: bool = True
 
     @property
-    def current(self) -> Place:
+    def current(self) -> PathEntry:
         """Return the first entry, or `main` if the path is empty."""
-        return self.places[0] if self.places else Place("", MAIN)
+        return self.places[0] if self.places else PathEntry("", MAIN)
 
     @property
-    def searched(self) -> tuple[Place, ...]:
+    def searched(self) -> tuple[PathEntry, ...]:
         """Return all searched schemas, including an implicit `main`."""
-        return (*self.places, Place(self.current.database, MAIN)) if self.ends_in_main else self.places
+        return (*self.places, PathEntry(self.current.database, MAIN)) if self.ends_in_main else self.places
 
     def __str__(self) -> str:
         return ",".join(map(str, self.places))

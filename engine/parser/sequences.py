@@ -25,12 +25,12 @@ _STAND_IN, _STAND_IN_IN_GROUPS = (
 )
 
 
-def draws(text: str) -> bool:
+def may_advance_sequence(text: str) -> bool:
     """Return whether a text may advance a sequence. False positives are possible."""
     return _DRAWS.search(text) is not None
 
 
-def drawing_texts(text: str, macros: Mapping[str, str]) -> list[str]:
+def texts_advancing_sequences(text: str, macros: Mapping[str, str]) -> list[str]:
     """Return the texts that call `nextval` or `setval`, among `text` and the macros it calls transitively."""
     texts, found = [text], []
     for one in texts:  # The list grows during the loop.
@@ -77,10 +77,10 @@ def from_groups(text: str) -> str:
 def _with_stand_ins(text: str, reason: str) -> str:
     pieces: list[str] = []
     end = 0
-    for start, behind, literal in _calls(text):
+    for start, call_end, literal in _calls(text):
         message = quote_string(f"nextval({_unquoted(literal)}): {reason}")
         pieces += [text[end:start], f"system.main.error({message})"]
-        end = behind
+        end = call_end
     return "".join([*pieces, text[end:]])
 
 

@@ -8,7 +8,7 @@ from urllib.parse import urlsplit
 
 from ..errors import NotSupportedError, ProgrammingError
 from ..lazy import dataclass, regex
-from .durations import milliseconds, shown
+from .durations import format_duration, milliseconds
 
 _BOOLEANS = dict.fromkeys(("on", "1", "t", "tr", "tru", "true", "y", "ye", "yes"), "on") | dict.fromkeys(
     ("off", "of", "0", "f", "fa", "fal", "fals", "false", "n", "no"), "off"
@@ -79,7 +79,7 @@ def duration(least: str = "", most: str = "", *, zero: str = "", off: str = "") 
             raise ProgrammingError(
                 f'{value} is outside the valid range for "{name}"', sqlstate="22023", hint=f"Use {takes}."
             )
-        return shown(given_ms)
+        return format_duration(given_ms)
 
     return Values(takes + (off and f", off for {off}"), read)
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ..lazy import dataclass
 from ..types import quote_string
-from .classify import BY_NAMES
+from .classify import LIST_ALIASES
 from .lexer import significant
 from .names import name_at
 from .statement import Statement
@@ -30,7 +30,7 @@ class ShownList:
 
 def parse_shown_list(statement: Statement) -> ShownList:
     """Parse a statement of kind SHOW_CATALOG."""
-    name, start = BY_NAMES.get(statement.object_kind, statement.object_kind), statement.body_start
+    name, start = LIST_ALIASES.get(statement.object_kind, statement.object_kind), statement.body_start
     relation = f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])
     found = name_at(lexemes, 1) if name == "shards" and lexemes and lexemes[0].upper == "FROM" else None

@@ -11,7 +11,7 @@ import re
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .lexer import Kind, scan
-from .text_cache import by_text
+from .text_cache import cached_by_text
 
 _ONE = re.compile(r"""(?>[^;'"`$/-]++|'[^'\\]*+'|"[^"]*+"|\$[0-9]|-(?!-)|/(?!\*))*+[;\s]*+""")
 """This recognizes most single statements without lexing, which is expensive for a long INSERT."""
@@ -46,7 +46,7 @@ class Script:
         return (*self.statements, StatementText(self.rest, self.rest_start, self.rest_line))
 
 
-@by_text
+@cached_by_text
 def split_script(text: str) -> Script:
     """Split `text` at its top-level semicolons."""
     statements: list[StatementText] = []

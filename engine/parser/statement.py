@@ -17,12 +17,12 @@ from .clauses import CreateTable, parse_create_table
 from .configuration import Configuration, parse_configuration
 from .constraints import IndexClause, index_clause
 from .copy_to import CopyToParts, parse_copy_to
-from .dml import ChangeParts, parse_change
+from .dml import DmlParts, parse_dml
 from .explain import ExplainParts, parse_explain
 from .fingerprint import number_parameters
 from .insert import CopyParts, InsertParts, parse_copy, parse_insert
 from .lexer import Lexeme, first_word, leading, significant
-from .locking import LockingSelect, LockStatement, parse_lock, parse_row_locks
+from .locks import LockingSelect, LockStatement, parse_lock, parse_row_locks
 from .maintenance import Maintenance, parse_maintenance
 from .mentions import identifiers, keywords, references_in
 from .names import object_name
@@ -36,7 +36,7 @@ from .target import find_target
 from .transaction import TransactionStatement, parse_transaction
 from .triggers import TriggerParts, parse_trigger, trigger_and_table
 from .utility import Call, CommentOn, Transfer, operands, parse_call, parse_comment, parse_transfer
-from .writable_ctes import changes_within
+from .writable_ctes import find_writable_ctes
 
 if TYPE_CHECKING:
     from .alter_sequence import AlterSequence
@@ -62,7 +62,7 @@ class Statement:
     def _classified(self) -> Classified:
         return classify(self.text)
 
-    def in_words(self, text: str) -> Statement:
+    def with_text(self, text: str) -> Statement:
         """Return the statement with a rewritten text, which must have the same classification."""
         if text is self.text:
             return self
@@ -93,7 +93,7 @@ class Statement:
     @cached_property
     def _renumbered(self) -> Statement | None:
         text = number_parameters(self.text)
-        return None if text is self.text else self.in_words(text)
+        return None if text is self.text else self.with_text(text)
 
     @cached_property
     def target_span(self) -> tuple[Name, int, int] | None:
@@ -143,9 +143,9 @@ class Statement:
         return parse_insert(self.text) if self.kind is StatementKind.INSERT else None
 
     @cached_property
-    def change(self) -> ChangeParts | None:
+    def change(self) -> DmlParts | None:
         """Return the parsed UPDATE, DELETE or MERGE, or None."""
-        return parse_change(self.text)
+        return parse_dml(self.text)
 
     @cached_property
     def head_and_returning(self) -> tuple[str, str | None]:
@@ -160,7 +160,7 @@ class Statement:
     @cached_property
     def nested_writes(self) -> list[Statement]:
         """Return the writes in the statement's WITH clause."""
-        return [Statement(self.text[one.start : one.end]) for one in changes_within(self.text)]
+        return [Statement(self.text[one.start : one.end]) for one in find_writable_ctes(self.text)]
 
     @cached_property
     def restarts_identity(self) -> bool:

@@ -34,7 +34,7 @@ LEADING = (
 )
 """These metadata columns precede the tables' columns."""
 
-GOES_ON = "The position behind that change is "
+RESUME_DETAIL_PREFIX = "The position behind that change is "
 """This starts the error detail that gives the quoted position at which to resume after a schema change."""
 
 _SYNTAX = "SUBSCRIBE TO table [, …] [FROM 'position'] [WITH SNAPSHOT] [UNTIL NOW]"
@@ -115,7 +115,7 @@ def _names(reader: Reader, at: int) -> tuple[list[tuple[str, ...]], int]:
         at = found[1] + 1
 
 
-def written(parts: Sequence[str]) -> str:
+def format_table_name(parts: Sequence[str]) -> str:
     """Format a table name for subscription rows, quoting only the parts that are not plain words."""
     return ".".join(part if _BARE.fullmatch(part) else quote_identifier(part) for part in parts)
 

@@ -10,14 +10,14 @@ from .lexer import Lexeme, first_word, significant
 from .names import name_at
 from .target import start_of_target
 
-_BEHIND: tuple[list[str], ...] = (
+_SUFFIXES: tuple[list[str], ...] = (
     [],
     ["RESTRICT"],
     ["CONTINUE", "IDENTITY"],
     ["CONTINUE", "IDENTITY", "RESTRICT"],
 )
 _RESTARTS = (["RESTART", "IDENTITY"], ["RESTART", "IDENTITY", "RESTRICT"])
-_BEHIND_DROP = (*_BEHIND[:2], ["CASCADE"])
+_DROP_SUFFIXES = (*_SUFFIXES[:2], ["CASCADE"])
 
 Name = tuple[str, ...]
 
@@ -25,7 +25,7 @@ Name = tuple[str, ...]
 def truncated_names(sql: str) -> list[Name] | None:
     """Return the tables of a TRUNCATE, or None for an unrecognized form. Raises NotSupportedError for CASCADE."""
     lexemes = [lexeme for lexeme in significant(sql) if lexeme.upper != "TABLE"]
-    names = _names(lexemes, 1, (*_BEHIND, *_RESTARTS))
+    names = _names(lexemes, 1, (*_SUFFIXES, *_RESTARTS))
     if names is None and lexemes[-1].upper == "CASCADE":
         raise NotSupportedError(
             "TRUNCATE … CASCADE is not supported",
@@ -38,7 +38,7 @@ def truncated_names(sql: str) -> list[Name] | None:
 def truncations(sql: str) -> list[str]:
     """Split a TRUNCATE into one DuckDB statement per table."""
     names = truncated_names(sql)
-    return [sql] if names is None else [on_one("TRUNCATE", name) for name in names]
+    return [sql] if names is None else [single_table_statement("TRUNCATE", name) for name in names]
 
 
 def restarts_identity(sql: str) -> bool:
@@ -51,7 +51,7 @@ def dropped_names(sql: str) -> list[Name] | None:
     """Return the tables of a DROP TABLE [IF EXISTS], or None for an unrecognized form."""
     lexemes = significant(sql)
     is_conditional = [lexeme.upper for lexeme in lexemes[2:4]] == ["IF", "EXISTS"]
-    return _names(lexemes, 4 if is_conditional else 2, _BEHIND_DROP)
+    return _names(lexemes, 4 if is_conditional else 2, _DROP_SUFFIXES)
 
 
 def drop_cascades(sql: str) -> bool:
@@ -61,7 +61,7 @@ def drop_cascades(sql: str) -> bool:
     return len(rest) > 1 and rest[-1].upper == "CASCADE" and rest[-2].text not in (".", ",")
 
 
-def one_by_one(sql: str) -> Sequence[str]:
+def split_by_table(sql: str) -> Sequence[str]:
     """Split a multi-table TRUNCATE or DROP TABLE into one statement per table. Other SQL is unchanged."""
     if first_word(sql) not in ("DROP", "TRUNCATE") or "," not in sql:
         return (sql,)
@@ -75,15 +75,15 @@ def one_by_one(sql: str) -> Sequence[str]:
         return (sql,)
     if names is None or len(names) == 1:
         return (sql,)
-    return [on_one(verb, name) for name in names]
+    return [single_table_statement(verb, name) for name in names]
 
 
-def on_one(verb: str, name: Name) -> str:
+def single_table_statement(verb: str, name: Name) -> str:
     """Build the statement that applies `verb` to one table."""
     return f"{verb} {'.'.join(map(quote_identifier, name))}"
 
 
-def _names(lexemes: list[Lexeme], index: int, behind: Sequence[list[str]]) -> list[Name] | None:
+def _names(lexemes: list[Lexeme], index: int, suffixes: Sequence[list[str]]) -> list[Name] | None:
     names: list[Name] = []
     while (found := name_at(lexemes, index)) is not None:
         name, index = found
@@ -91,5 +91,5 @@ def _names(lexemes: list[Lexeme], index: int, behind: Sequence[list[str]]) -> li
         if index < len(lexemes) and lexemes[index].text == ",":
             index += 1
             continue
-        return names if [lexeme.upper for lexeme in lexemes[index:]] in behind else None
+        return names if [lexeme.upper for lexeme in lexemes[index:]] in suffixes else None
     return None

@@ -21,7 +21,7 @@ _BEFORE_KIND = frozenset(
         "MATERIALIZED",
     }
 )
-_BEHIND_VERB = {
+_WORDS_AFTER_VERB = {
     "INSERT": ("OR", "REPLACE", "IGNORE", "INTO"),
     "MERGE": ("INTO",),
     "DELETE": ("FROM",),
@@ -75,8 +75,8 @@ def start_of_target(lexemes: list[Lexeme], start: int = 0) -> int:
     """
     words = [lexeme.upper for lexeme in lexemes]
     at = start + 1
-    if words[start : start + 1] and words[start] in _BEHIND_VERB:
-        for word in _BEHIND_VERB[words[start]]:
+    if words[start : start + 1] and words[start] in _WORDS_AFTER_VERB:
+        for word in _WORDS_AFTER_VERB[words[start]]:
             at += words[at : at + 1] == [word]
         return at
     if words[start : start + 1] and words[start] in _DEFINING:

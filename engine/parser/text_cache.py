@@ -21,7 +21,7 @@ _SHORT, _LONG = 128, 8192
 """Short texts have a separate cache, because each new literal would otherwise evict a longer text."""
 
 
-def by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
+def cached_by_text(read: Callable[[str], _T]) -> Callable[[str], _T]:
     """Memoize a pure function of a text. Callers must not mutate its results."""
     short, medium, long = (lru_cache(count)(read) for count in (_TEXTS, _TEXTS, _LONG_TEXTS))
 

@@ -42,7 +42,7 @@ def span_us(text: str) -> int | None:
     return round(sum(Fraction(amount) * _UNITS_US[unit] for amount, unit in parts))
 
 
-def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
+def parse_timestamp_us(text: str, zone: str = "", now_us: int | None = None) -> int:
     """Convert `now`, `… ago` or an ISO 8601 timestamp to Unix microseconds. Raises DataError.
 
     `zone` applies to a time without its own zone. If it is empty, the host's zone applies.
@@ -58,7 +58,7 @@ def moment_us(text: str, zone: str = "", now_us: int | None = None) -> int:
         written = datetime.fromisoformat(text.strip() if named is None else named[1])
         if written.tzinfo is None:
             name = zone if named is None else named[2]
-            written = _placed(written, ZoneInfo(name) if name else None, text)
+            written = _local_to_utc(written, ZoneInfo(name) if name else None, text)
         elif named is not None:
             raise ValueError("two time zones")
         return (written - _EPOCH) // _MICROSECOND
@@ -76,7 +76,7 @@ def datetime_of(time_us: int) -> datetime:
     return _EPOCH + time_us * _MICROSECOND
 
 
-def _placed(written: datetime, zone: tzinfo | None, text: str) -> datetime:
+def _local_to_utc(written: datetime, zone: tzinfo | None, text: str) -> datetime:
     """Convert a wall-clock time in `zone` (None: the host's) to UTC."""
     first, second = (written.replace(tzinfo=zone, fold=fold) for fold in (0, 1))
     if first.timestamp() != second.timestamp():

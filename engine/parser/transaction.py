@@ -12,7 +12,7 @@ from dataclasses import replace
 from ..errors import ProgrammingError
 from ..lazy import dataclass
 from .isolation import LEVELS, Isolation
-from .text_cache import by_text
+from .text_cache import cached_by_text
 from .words import Words
 
 
@@ -155,7 +155,7 @@ _USAGE = {
 }
 
 
-@by_text
+@cached_by_text
 def parse_transaction(text: str) -> TransactionStatement:
     """Parse a statement of kind TRANSACTION. Raises ProgrammingError."""
     words = Words(text, "")

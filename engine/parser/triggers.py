@@ -9,7 +9,7 @@ from ..lazy import dataclass
 from ..types import quote_identifier
 from .names import after_condition, name_at
 from .reader import Reader
-from .writable_ctes import common_names, with_common
+from .writable_ctes import cte_names, prepend_ctes
 
 _EVENTS = ("INSERT", "UPDATE", "DELETE")
 
@@ -35,13 +35,13 @@ class TriggerParts:
 
     def body_over(self, old: str, new: str) -> str:
         """Return the body with the queries `old` and `new` as its transition tables, unless its CTEs shadow them."""
-        own = common_names(self.body)
+        own = cte_names(self.body)
         tables = [
             f"{quote_identifier(name)} AS ({query})"
             for name, query in ((self.old_table, old), (self.new_table, new))
             if name and name.lower() not in own
         ]
-        return with_common(", ".join(tables), self.body)
+        return prepend_ctes(", ".join(tables), self.body)
 
 
 def trigger_and_table(text: str) -> tuple[str, tuple[str, ...]] | None:

@@ -56,11 +56,11 @@ class Type:
 
 def parse_type(text: str) -> Type:
     """Parse a type name. Raises ProgrammingError (42601) if it is malformed."""
-    return _remembered(text) if len(text) <= _REMEMBERED_CHARACTERS else _Parser(text).parse()
+    return _parse_cached(text) if len(text) <= _REMEMBERED_CHARACTERS else _Parser(text).parse()
 
 
 @lru_cache(maxsize=2048)
-def _remembered(text: str) -> Type:
+def _parse_cached(text: str) -> Type:
     return _Parser(text).parse()
 
 

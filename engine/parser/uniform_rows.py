@@ -8,7 +8,7 @@ from .lexer import Kind, Lexeme
 from .reader import Reader
 
 
-def with_unlike_rows(sql: str) -> tuple[str, dict[int, int]]:
+def collapse_uniform_rows(sql: str) -> tuple[str, dict[int, int]]:
     """Remove the VALUES rows that are shaped like their list's first row from SQL with `$1`, `$2`, ….
 
     Also return a map from each removed parameter's number to its counterpart in the first row.

@@ -52,15 +52,15 @@ def _insert_of(value: str, resolution: str = "") -> re.Pattern[str]:
     )
 
 
-_OF_LITERALS = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
-_OF_CONSTANTS = _insert_of(
+_LITERAL_INSERT = _insert_of(rf"(?:{_TEXT}|-?[0-9]++(?>\.[0-9]++)?+|{_WORD})")
+_CONSTANT_INSERT = _insert_of(
     rf"(?:{_TEXT}|[-+]?[\d.]++(?>[eE][-+]?\d++)?+|{_WORD}|(?i:default)|\$\d++|\?)",
     "(?: OR (?:REPLACE|IGNORE))?",
 )
 
 
 @dataclass(frozen=True, slots=True)
-class Listed:
+class ValuesList:
     """This is a VALUES list that starts at offset `begin`, for columns of the given DuckDB `types`."""
 
     text: str
@@ -103,7 +103,7 @@ def with_first_row(text: str) -> str | None:
     """
     if len(text) < LONG or "\\" in text or "{" in text:
         return None
-    found = _OF_LITERALS.match(text)
+    found = _LITERAL_INSERT.match(text)
     if found is None or text[found.end() :].strip(" \t\r\n") not in ("", ";"):
         return None
     return found[1] + found[2]
@@ -111,7 +111,7 @@ def with_first_row(text: str) -> str | None:
 
 def without_rows(text: str) -> str:
     """Replace an INSERT's rows with `(NULL)` if they are constants and parameters. Other SQL is unchanged."""
-    found = _OF_CONSTANTS.match(text)
+    found = _CONSTANT_INSERT.match(text)
     return text if found is None else f"{found[1]}(NULL){text[found.end() :]}"
 
 
@@ -187,7 +187,7 @@ def rows_in(sql: str) -> Rows | None:
     while (cell := _CELL.match(sql, position)) is not None:
         cells.append((cell[1], cell[2], cell[3]))
         position = cell.end()
-    ends = [index for index, (_, _, behind) in enumerate(cells, 1) if behind != ","]
+    ends = [index for index, (_, _, separator) in enumerate(cells, 1) if separator != ","]
     if position < len(sql) or not ends or cells[-1][2][-1] == "(":
         return None
     width = ends[0]
@@ -209,5 +209,5 @@ def rows_in(sql: str) -> Rows | None:
 
 def before_constants(text: str) -> str:
     """Return an INSERT up to its rows if only constants and parameters follow, and any other text whole."""
-    found = _OF_CONSTANTS.match(text)
+    found = _CONSTANT_INSERT.match(text)
     return text if found is None or text[found.end() :].strip(" \t\r\n;") else found[1]

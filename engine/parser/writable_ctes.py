@@ -6,7 +6,7 @@ import re
 
 from ..lazy import dataclass
 from ..types import quote_identifier
-from .dml import parse_change, without_schema
+from .dml import parse_dml, without_schema
 from .lexer import Kind
 from .reader import Reader
 from .target import name_of_target
@@ -32,7 +32,7 @@ class CommonTable:
     is_at_top: bool
 
 
-def changes_within(text: str) -> list[CommonTable]:
+def find_writable_ctes(text: str) -> list[CommonTable]:
     """Return a statement's data-modifying CTEs in order."""
     first = _WITH.search(text)
     if first is None or not _CHANGE.search(text, first.end()):
@@ -88,22 +88,22 @@ def _readers(reader: Reader, name: str, start: int) -> int:
     )
 
 
-def with_common(expressions: str, statement: str) -> str:
+def prepend_ctes(expressions: str, statement: str) -> str:
     """Prepend CTEs to a statement, before any of its own."""
     if not expressions:
         return statement
     reader = Reader(statement)
     if reader.word(0) != "WITH":
         return f"WITH {expressions}\n{statement}"
-    behind = reader.lexemes[reader.word(1) == "RECURSIVE"].end
-    return f"{statement[:behind]} {expressions}\n,{statement[behind:]}"
+    keyword_end = reader.lexemes[reader.word(1) == "RECURSIVE"].end
+    return f"{statement[:keyword_end]} {expressions}\n,{statement[keyword_end:]}"
 
 
 def as_queries(text: str) -> str:
     """Replace each data-modifying CTE with a query of the same columns, so that the statement can be bound."""
-    for one in reversed([one for one in changes_within(text) if one.is_at_top]):
+    for one in reversed([one for one in find_writable_ctes(text) if one.is_at_top]):
         change = text[one.start : one.end]
-        reader, parts, name = Reader(change), parse_change(change), name_of_target(change)
+        reader, parts, name = Reader(change), parse_dml(change), name_of_target(change)
         at = reader.find(0, "RETURNING")
         query = 'SELECT CAST(0 AS BIGINT) AS "Count"'
         if at is not None and name is not None:
@@ -115,7 +115,7 @@ def as_queries(text: str) -> str:
     return text
 
 
-def common_names(statement: str) -> set[str]:
+def cte_names(statement: str) -> set[str]:
     """Return the lowercase names of a write's leading CTEs."""
     reader = Reader(statement)
     if reader.word(0) != "WITH":

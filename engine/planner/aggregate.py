@@ -142,7 +142,7 @@ def not_mergeable(grouping: Grouping) -> str | None:
     return next((reason for aggregate in grouping.aggregates if (reason := needs_rows(aggregate))), None)
 
 
-def groups_stay_apart(block: Block, grouping: Grouping) -> TableRef | None:
+def anchor_grouped_by_shard_key(block: Block, grouping: Grouping) -> TableRef | None:
     """Return an anchor table whose whole shard key is grouped by, so that no group spans shards; or None."""
     grouped = {
         (column.table.lower(), column.name.lower())

@@ -15,7 +15,7 @@ from sqlglot import exp
 from ..catalog.model import Catalog, Table
 from ..lazy import dataclass
 from ..parser.lexer import significant
-from .parsing import DIALECT, parse
+from .sqlglot_parser import DIALECT, parse
 
 _DATABASE_NAME = re.compile(r"\bcurrent_(database|catalog|schemas)\b", re.IGNORECASE)
 _FROM_END = re.compile(r"\[-\d")
@@ -63,7 +63,7 @@ class Analysis:
             for column in self.root.find_all(exp.Column)
         )
 
-    def tells_its_database(self) -> bool:
+    def exposes_database_name(self) -> bool:
         """Return whether the result may contain the current database's name, which differs on a shard.
 
         `f(*COLUMNS(*))` names its result after the qualified column names.
@@ -228,7 +228,7 @@ def receivers(root: exp.Expr) -> Iterator[str]:
             yield from (name.name.lower() for name in dot.this.find_all(exp.Identifier))
 
 
-def is_sorted_behind(select: exp.Expr) -> bool:
+def has_outer_order_by(select: exp.Expr) -> bool:
     """Return whether ORDER BY follows a parenthesized SELECT. DuckDB treats it as that SELECT's own."""
     around = select.parent
     while isinstance(around, exp.Subquery) and around.args.get("order") is None:

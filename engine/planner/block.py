@@ -17,9 +17,9 @@ from .analysis import REF, Analysis, TableRef
 from .binder import Binder
 from .colocation import aligned
 from .conditions import null_supplying
-from .parsing import DIALECT
 from .plan import Piece, TableRoute, TableSlot
 from .query import Query
+from .sqlglot_parser import DIALECT
 
 _SLOT = re.compile(r'"?__duckraft_slot_(\d+)"?')
 
@@ -84,13 +84,13 @@ def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
         return "it reads reference tables only"
     if not aligned(sharded, query.conditions):
         return "its tables are not joined on their shard keys"
-    if trouble := _join_trouble(select, own) or function_trouble(select, binder):
+    if trouble := _join_pushdown_obstacle(select, own) or function_pushdown_obstacle(select, binder):
         return trouble
     anchors, shards = _shards(select, own, routes)
     return Block(analysis, select, refs, shards, anchors)
 
 
-def _join_trouble(select: exp.Select, own: list[TableRef]) -> str | None:
+def _join_pushdown_obstacle(select: exp.Select, own: list[TableRef]) -> str | None:
     """Return why the joins cannot run per shard, or None if they can."""
     spread = {id(ref.node): not ref.table.is_reference for ref in own}
     left_sharded = spread[id(select.args["from_"].this)]
@@ -110,7 +110,7 @@ def _join_trouble(select: exp.Select, own: list[TableRef]) -> str | None:
     return None
 
 
-def function_trouble(select: exp.Select, binder: Binder) -> str | None:
+def function_pushdown_obstacle(select: exp.Select, binder: Binder) -> str | None:
     """Return why a window, macro, volatile or unknown function prevents pushdown, or None."""
     for node in select.find_all(exp.Func, exp.Window):
         if isinstance(node, exp.Window):

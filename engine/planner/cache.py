@@ -126,7 +126,7 @@ class PlanCache:
         plan = self._plans.get(key)
         return plan if plan is not None and plan.catalog_version == catalog_version else None
 
-    def keep_plan(self, key: str, parameters: Parameters, planned: Planned) -> None:
+    def store_plan(self, key: str, parameters: Parameters, planned: Planned) -> None:
         """Cache a plan under a key from `plan_key`."""
         if len(key) > LONGEST_TEXT:
             return

@@ -16,7 +16,7 @@ from sqlglot import exp
 
 from ..lazy import dataclass
 from ..parser.fingerprint import literal_value
-from ..sharding import CANNOT_TELL, Interval, OneOf, Predicate, coerce
+from ..sharding import UNDECIDED, Interval, OneOf, Predicate, coerce
 from ..types import Parameters
 
 
@@ -34,7 +34,7 @@ class Constant:
     as_type: str | None = None
 
     def value(self, parameters: Parameters, literals: Sequence[str] | None) -> Any:
-        """Return the value for given parameters and, optionally, literals of the same shape; or CANNOT_TELL."""
+        """Return the value for given parameters and, optionally, literals of the same shape; or UNDECIDED."""
         if self.parameter is not None:
             value = _parameter(parameters, self.parameter)
         elif literals is not None and self.slot is not None:
@@ -43,19 +43,19 @@ class Constant:
             value = self.literal
         if self.negated:
             if isinstance(value, bool) or not isinstance(value, (int, float, Decimal)):
-                return CANNOT_TELL
+                return UNDECIDED
             value = -value
-        if self.as_type is None or value is CANNOT_TELL:
+        if self.as_type is None or value is UNDECIDED:
             return value
         return coerce(value, _SAME_TYPES[self.as_type] if self.as_type in ("INT", "TEXT") else self.as_type)
 
 
 def _parameter(parameters: Parameters, which: int | str) -> Any:
     if parameters is None:
-        return CANNOT_TELL
+        return UNDECIDED
     if isinstance(parameters, Sequence):
-        return parameters[which - 1] if isinstance(which, int) and which <= len(parameters) else CANNOT_TELL
-    return parameters.get(str(which), CANNOT_TELL)
+        return parameters[which - 1] if isinstance(which, int) and which <= len(parameters) else UNDECIDED
+    return parameters.get(str(which), UNDECIDED)
 
 
 _SAME_TYPES = {"INT": "INTEGER", "TEXT": "VARCHAR", "LONG": "BIGINT", "REAL": "FLOAT"}
@@ -101,8 +101,8 @@ class Comparison:
             if not is_comparable(constant.as_type, key_type):
                 return None
             value = constant.value(parameters, literals)
-            value = value if value is CANNOT_TELL else coerce(value, key_type)
-            if value is CANNOT_TELL:
+            value = value if value is UNDECIDED else coerce(value, key_type)
+            if value is UNDECIDED:
                 return None
             values.append(value)
         if self.operator is Operator.IS_NOT_DISTINCT:

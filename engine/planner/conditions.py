@@ -18,7 +18,7 @@ from ..lazy import dataclass
 from ..types import INTEGER_TYPES
 from .analysis import Analysis, TableRef, conjuncts, resolve
 from .comparison import Comparison, Operator, comparison_of
-from .parsing import DIALECT
+from .sqlglot_parser import DIALECT
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditi
 def _collect_scope(analysis: Analysis, scope: exp.Expr, conditions: Conditions) -> None:
     refs = analysis.refs_of(scope)
     optional = {ref for ref in refs if null_supplying(ref, scope)}
-    allowed = {ref for ref in refs if not is_ranked(ref, scope)}
+    allowed = {ref for ref in refs if not is_position_sensitive(ref, scope)}
     where = scope.args.get("where")
     for condition in conjuncts(where.this if where is not None else None):
         _collect_condition(analysis, scope, condition, conditions, allowed, optional)
@@ -167,7 +167,7 @@ def _collect_join(analysis: Analysis, scope: exp.Expr, join: exp.Join, condition
         return
     held_right = {here} if here is not None and side != "RIGHT" else set()
     held_left = earlier if (not side and kind != "ANTI") or side == "RIGHT" else set()
-    held_left = {ref for ref in held_left if not is_ranked(ref, scope)}
+    held_left = {ref for ref in held_left if not is_position_sensitive(ref, scope)}
     allowed = held_right | held_left
     optional = {ref for ref in allowed if null_supplying(ref, scope)}
     for condition in conjuncts(join.args.get("on")):
@@ -217,7 +217,7 @@ def null_supplying(ref: TableRef, scope: exp.Expr) -> bool:
     )
 
 
-def is_ranked(ref: TableRef, scope: exp.Expr) -> bool:
+def is_position_sensitive(ref: TableRef, scope: exp.Expr) -> bool:
     """Return whether filtering `ref` early could change which other rows are selected.
 
     This holds for sampled tables, the inputs of a POSITIONAL join, and the right side of an ASOF join, where removing

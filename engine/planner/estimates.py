@@ -44,14 +44,14 @@ class Estimate:
     guess: float
     rows: float
 
-    def lessons(self) -> list[str]:
+    def feedback_lines(self) -> list[str]:
         """Return the EXPLAIN lines that describe a significant correction, if any."""
         own = f"about {self.rows:,.0f} {self.what}, instead of the estimated {self.guess:,.0f}"
         return [own] if _are_far(self.rows, self.guess) else []
 
 
 @dataclass(frozen=True, slots=True)
-class _Lesson:
+class _Correction:
     """This is stored feedback. `factor` is None if DuckDB's estimate suffices, and `misses` counts misestimates."""
 
     factor: float | None
@@ -62,19 +62,19 @@ class Estimates:
     """`Estimates` stores a database's feedback, evicting the least recently measured first. It is thread-safe."""
 
     def __init__(self, capacity: int = CAPACITY) -> None:
-        self._lessons: BoundedCache[int, _Lesson] = BoundedCache(capacity)
+        self._corrections: BoundedCache[int, _Correction] = BoundedCache(capacity)
         """Keys are hashes, because texts and shapes may be long and a collision only spoils an estimate."""
         self._lock = threading.Lock()
 
     def __len__(self) -> int:
-        return len(self._lessons)
+        return len(self._corrections)
 
     def of(self, question: str, what: str, counted: Counted, guess: float) -> Estimate:
         """Return DuckDB's `guess` as an estimate corrected by any feedback."""
-        lesson = None
-        if self._lessons:
-            lesson = self._lessons.get(hash(question)) or self._lessons.get(_shape(question))
-        rows = guess if lesson is None or lesson.factor is None else max(guess, 1) * lesson.factor
+        correction = None
+        if self._corrections:
+            correction = self._corrections.get(hash(question)) or self._corrections.get(_shape(question))
+        rows = guess if correction is None or correction.factor is None else max(guess, 1) * correction.factor
         return Estimate(question, what, counted, guess, rows)
 
     def learn(self, estimate: Estimate, rows: int) -> bool:
@@ -87,9 +87,9 @@ class Estimates:
         factor = rows / max(estimate.guess, 1) if _are_far(estimate.guess, rows) else None
         text = hash(estimate.question)
         with self._lock:
-            misses = self._lessons.get(text, _Lesson(None)).misses + 1
-            self._lessons[_shape(estimate.question)] = _Lesson(factor)
-            self._lessons[text] = _Lesson(factor, misses)
+            misses = self._corrections.get(text, _Correction(None)).misses + 1
+            self._corrections[_shape(estimate.question)] = _Correction(factor)
+            self._corrections[text] = _Correction(factor, misses)
         return misses.bit_count() == 1
 
 

@@ -65,7 +65,7 @@ def explain(
     return lines
 
 
-def explain_change(
+def explain_write(
     verb: str, routes: Sequence[TableRoute], node_of: NodeOf, costs: Costs | None, changed: Mapping[int, Cost]
 ) -> list[str]:
     """Render a write as lines that show each table's shards. `changed` has per-shard costs, if it was run."""
@@ -78,7 +78,7 @@ def explain_change(
     ]
 
 
-def values_of(
+def plan_values(
     plan: Plan, text: str, node_of: NodeOf, costs: Costs | None = None, nodes: str | None = None
 ) -> Values:
     """Return a query plan as JSON-serializable values; see `explain`."""
@@ -111,10 +111,10 @@ def values_of(
     return values
 
 
-def values_of_change(
+def write_plan_values(
     verb: str, routes: Sequence[TableRoute], node_of: NodeOf, costs: Costs | None, changed: Mapping[int, Cost]
 ) -> Values:
-    """Return a write's plan as JSON-serializable values; see `explain_change`."""
+    """Return a write's plan as JSON-serializable values; see `explain_write`."""
     values: Values = {"tier": "change", "statement": verb, **_total_values(costs)}
     values["tables"] = [_route_values(route) for route in routes]
     if costs is not None:
@@ -146,7 +146,7 @@ def _actual_bytes(costs: Costs) -> int:
 
 def _learned(plan: Plan) -> list[str]:
     """Describe the estimates that earlier runs have corrected."""
-    return [] if plan.estimate is None else plan.estimate.lessons()
+    return [] if plan.estimate is None else plan.estimate.feedback_lines()
 
 
 def _total_lines(costs: Costs | None) -> list[str]:

@@ -22,10 +22,10 @@ from .binder import Binder
 from .conditions import collect
 from .filters import own_filters
 from .gather import asks_for_rows, mentioned_names, table_fragment
-from .parsing import DIALECT
 from .plan import Fragment, Plan, TableRoute
 from .portability import portable_in
 from .route import routers
+from .sqlglot_parser import DIALECT
 from .tier import Tier
 
 _NEEDS_STATISTICS = re.compile(r"\bbitstring_agg\b", re.IGNORECASE)
@@ -48,7 +48,7 @@ def plan_fallback(used: Sources, parameters: Parameters, binder: Binder, reason:
     """Return the plan that runs a query over copies of its tables."""
     sources, catalog = used
     analyses = [_analysed(source, catalog) for source in sources]
-    everywhere = _names_behind_stars(analyses)
+    everywhere = _names_used_through_stars(analyses)
     needs_all_rows = any(_NEEDS_STATISTICS.search(source.text) for source in sources)
     copies: list[Fragment] = []
     for key in dict.fromkeys(key for source in sources for key in source.scans):
@@ -95,9 +95,9 @@ def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
     text = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in filters)
     lexemes = significant(text)
     for at in reversed(range(1, len(lexemes) - 3)):
-        before, alias, dot, _, behind = lexemes[at - 1 : at + 4]
+        before, alias, dot, _, following = lexemes[at - 1 : at + 4]
         if dot.text == "." and alias.identifier.lower() == ref.name.lower():
-            if before.text == "." or behind.text == "(" or ref.name.lower() in ref.column_names:
+            if before.text == "." or following.text == "(" or ref.name.lower() in ref.column_names:
                 return ""  # The qualifier may be a struct.
             text = text[: alias.start] + text[dot.end :]
     return text
@@ -108,7 +108,7 @@ def _union(sets: Iterable[frozenset[str] | None]) -> frozenset[str] | None:
     return None if None in found else frozenset(name for names in found for name in names or ())
 
 
-def _names_behind_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] | None:
+def _names_used_through_stars(analyses: Sequence[Analysis | None]) -> frozenset[str] | None:
     """Return all names in the texts if their stars only feed queries that select by name, otherwise None."""
     return _union(
         mentioned_names(one, partial(_passes_on, is_view=at > 0))

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from sqlglot import exp
 
 from .analysis import Analysis, TableRef, conjuncts, resolve
-from .conditions import is_ranked, null_supplying, refs_before
+from .conditions import is_position_sensitive, null_supplying, refs_before
 
 _PLAIN = (
     *(exp.EQ, exp.NEQ, exp.GT, exp.GTE, exp.LT, exp.LTE, exp.Between, exp.In, exp.Is, exp.Like),
@@ -33,7 +33,7 @@ Portable = Callable[[exp.Expr], exp.Expr | None]
 def own_filters(analysis: Analysis, ref: TableRef, portable: Portable) -> list[exp.Expr]:
     """Return the conditions that can be pushed down to the scan of `ref`."""
     scope = ref.scope
-    if not isinstance(scope, exp.Select) or is_ranked(ref, scope):
+    if not isinstance(scope, exp.Select) or is_position_sensitive(ref, scope):
         return []
     found: list[exp.Expr] = []
     kept = not null_supplying(ref, scope)

@@ -17,8 +17,8 @@ from ..parser.lexer import Kind, significant
 from ..types import quote_identifier
 from .analysis import REF, Analysis, TableRef, receivers
 from .filters import Portable, own_filters
-from .parsing import DIALECT
 from .plan import Fragment, FragmentSlot, Plan, TableRoute, TableSlot
+from .sqlglot_parser import DIALECT
 from .tier import Tier
 
 
@@ -136,7 +136,7 @@ def gather(
     mentioned = mentioned_names(analysis)
     refs = sorted(analysis.refs, key=lambda ref: ref.start)
     number = len(pushed)
-    shields = _needs_shields(analysis)
+    shields = _needs_optimization_fences(analysis)
     for ref in refs:
         if any(span.start <= ref.start < span.end for span in pushed):
             continue
@@ -149,7 +149,7 @@ def gather(
             where = _where(analysis, ref, portable) if portable else ""
             fragment = table_fragment(name, routes[ref], mentioned, where)
         alias = None if ref.has_alias else ref.node.name
-        pieces = _shielded(fragment, alias) if shields else (FragmentSlot(fragment, alias),)
+        pieces = _with_optimization_fence(fragment, alias) if shields else (FragmentSlot(fragment, alias),)
         replacements.append(Replacement(start, ref.end, (opening, *pieces)))
     merge: list[str | FragmentSlot] = []
     position = 0
@@ -175,7 +175,7 @@ def _opening(text: str, ref: TableRef) -> tuple[int, str]:
     return (ref.start if before.upper == "SUMMARIZE" else before.start), "FROM "
 
 
-def _needs_shields(analysis: Analysis) -> bool:
+def _needs_optimization_fences(analysis: Analysis) -> bool:
     """Return whether a query combines FULL JOIN with LIMIT or FETCH, and so needs optimization fences.
 
     DuckDB 2.0.0 pushes top-N filters into the scans below the join. A row dropped there leaves its partner on the other
@@ -186,7 +186,7 @@ def _needs_shields(analysis: Analysis) -> bool:
     return is_full and analysis.root.find(exp.Limit, exp.Fetch) is not None
 
 
-def _shielded(fragment: Fragment, alias: str | None) -> tuple[str | FragmentSlot, ...]:
+def _with_optimization_fence(fragment: Fragment, alias: str | None) -> tuple[str | FragmentSlot, ...]:
     """Wrap a fragment in a materialized CTE, which blocks pushdown into its scans."""
     named = "" if alias is None else f" AS {quote_identifier(alias)}"
     return "(WITH shielded AS MATERIALIZED ", FragmentSlot(fragment), f" FROM shielded){named}"

@@ -21,7 +21,7 @@ from ..lazy import dataclass
 from ..types import quote_string
 from .binder import Function
 from .block import function_name
-from .parsing import DIALECT
+from .sqlglot_parser import DIALECT
 
 BY_VALUE = {
     **dict.fromkeys(("sum", "count", "count_star", "count_if", "countif"), "sum"),
@@ -32,7 +32,7 @@ BY_VALUE = {
 MEANS = frozenset({"avg", "mean"})
 """These merge from a sum and a count where that rounds as DuckDB does, and otherwise by state."""
 
-_OF_DOUBLES = frozenset(
+_DOUBLE_AGGREGATES = frozenset(
     {
         *("stddev", "stddev_samp", "stddev_pop", "variance", "var_samp", "var_pop", "sem", "skewness"),
         *("kurtosis", "kurtosis_pop", "corr", "covar_pop", "covar_samp", "regr_avgx", "regr_avgy"),
@@ -51,7 +51,7 @@ _EXTREMES = frozenset(
 )
 """These merge by state, and return a value from one input row."""
 
-_OF_ANY = _EXTREMES | {"median", "approx_count_distinct"}
+_POLYMORPHIC_AGGREGATES = _EXTREMES | {"median", "approx_count_distinct"}
 """These merge by state, and keep their argument types."""
 
 _QUANTILES = frozenset({"quantile", "quantile_cont", "quantile_disc"})
@@ -59,7 +59,7 @@ _QUANTILES = frozenset({"quantile", "quantile_cont", "quantile_disc"})
 
 BY_STATE = frozenset(
     {
-        *(MEANS | _OF_DOUBLES | _OF_ANY | _QUANTILES),
+        *(MEANS | _DOUBLE_AGGREGATES | _POLYMORPHIC_AGGREGATES | _QUANTILES),
         *("mad", "approx_quantile", "approx_top_k", "sum_no_overflow", "decimal_average"),
     }
 )
@@ -99,7 +99,7 @@ _DIGITS_THAT_FIT = 28
 """If a decimal's precision plus scale is at most this, ten billion unscaled values sum within 38 digits."""
 
 
-def are_hidden(functions: Mapping[str, Function]) -> bool:
+def merge_functions_shadowed(functions: Mapping[str, Function]) -> bool:
     """Return whether a user macro shadows a function that the merge SQL may introduce.
 
     A block that calls a macro itself is never pushed down (`block.py`).
@@ -109,8 +109,8 @@ def are_hidden(functions: Mapping[str, Function]) -> bool:
 
 
 @dataclass(frozen=True, slots=True)
-class TwoSteps:
-    """`TwoSteps` describes the two-phase computation of one aggregate.
+class TwoPhaseAggregate:
+    """`TwoPhaseAggregate` describes the two-phase computation of one aggregate.
 
     `parts` are the partial aggregates, which use the statement's table names, and are states if `exported`. `merge` is
     a template with {0} and {1} for the parts. `restored` is a template that rebuilds a state from its plain value {0},
@@ -160,13 +160,15 @@ def has_count(name: str, arguments: int) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Kinds:
-    """These are the types of an aggregate's result and of its `telling_arguments`."""
+    """These are the types of an aggregate's result and of its `type_sensitive_arguments`."""
 
     result: str
     arguments: tuple[str, ...] = ()
 
 
-def two_steps(aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, kinds: Kinds) -> TwoSteps:
+def two_phase_aggregate(
+    aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, kinds: Kinds
+) -> TwoPhaseAggregate:
     """Split a mergeable aggregate into its partial and merge phases.
 
     `others` are all aggregates of its block, and `grouped` is true if the block has grouping keys.
@@ -174,15 +176,15 @@ def two_steps(aggregate: exp.Expr, others: Sequence[exp.Expr], grouped: bool, ki
     call = plain_call(aggregate)
     name = function_name(call) or ""
     if name in BY_VALUE:
-        return TwoSteps(
+        return TwoPhaseAggregate(
             (aggregate,), exported=False, merge=f"CAST({BY_VALUE[name]}({{0}}) AS {_verbatim(kinds.result)})"
         )
     if name in MEANS and kinds.result == "DOUBLE":
         merge = average(kinds.arguments[0], divides=not grouped or _shares_its_parts(aggregate, others))
         if merge is not None:
             parts = tuple(_same_call(aggregate, function) for function in (exp.Sum, exp.Count))
-            return TwoSteps(parts, exported=False, merge=merge.format("sum({0})", "sum({1})"))
-    return TwoSteps(
+            return TwoPhaseAggregate(parts, exported=False, merge=merge.format("sum({0})", "sum({1})"))
+    return TwoPhaseAggregate(
         (aggregate,),
         exported=True,
         merge="finalize(combine_aggr({0}))",
@@ -198,7 +200,7 @@ def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = (
     DuckDB needs the argument types after its implicit casts, and the values of constant arguments.
     """
     constants = ""
-    if name in _OF_DOUBLES:
+    if name in _DOUBLE_AGGREGATES:
         kinds = ["DOUBLE"] * len(kinds)
     elif (
         name in _QUANTILES and len(kinds) == 2 and not (name == "quantile_cont" and kinds[0].startswith("U"))
@@ -206,7 +208,7 @@ def restored_state(name: str, kinds: Sequence[str], arguments: Sequence[str] = (
         fraction = _verbatim(arguments[1])
         kinds = [kinds[0], "DOUBLE[]" if kinds[1].endswith("[]") else "DOUBLE"]
         constants = f", [NULL, {fraction}]"
-    elif name not in _OF_ANY:
+    elif name not in _POLYMORPHIC_AGGREGATES:
         return None
     listed = _verbatim(", ".join(map(quote_string, kinds)))
     return f"to_aggregate_state({{0}}, '{name}', [{listed}]{constants})"
@@ -217,7 +219,7 @@ def _verbatim(sql: str) -> str:
     return sql.replace("{", "{{").replace("}", "}}")
 
 
-def telling_arguments(aggregate: exp.Expr) -> list[exp.Expr]:
+def type_sensitive_arguments(aggregate: exp.Expr) -> list[exp.Expr]:
     """Return an aggregate's arguments if their types affect how it is merged."""
     return [] if function_name(plain_call(aggregate)) in BY_VALUE else arguments_of(aggregate)
 

@@ -29,8 +29,7 @@ from .binder import Binder
 from .conditions import Conditions, collect
 from .fallback import Sources, plan_fallback
 from .gather import gather, over_views
-from .mergeable import are_hidden
-from .nested import push_subqueries
+from .mergeable import merge_functions_shadowed
 from .plan import Plan, TableRoute
 from .portability import portable_in
 from .pruning import prune, prune_by_key
@@ -39,6 +38,7 @@ from .rewrite.rules import rewrite
 from .route import RefRouter, routers, single_shard
 from .split import split
 from .statistics import Statistics
+from .subquery_pushdown import push_subqueries
 from .tier import Tier
 from .unique_keys import named_key
 
@@ -163,7 +163,7 @@ class _Planner:
         query, shards = self._query, self._shards
         if query is None or self._is_remote:
             return None
-        if are_hidden(shards.binder.functions()):
+        if merge_functions_shadowed(shards.binder.functions()):
             self._reason = "a macro has the name of an aggregate function"
             return None
         if Tier.SPLIT not in shards.allow:
@@ -213,7 +213,7 @@ class _Planner:
         pushed = push_subqueries(query, binder) if self._may_push else ()
         portable = portable_in(analysis, binder) if query.copies_rows else None
         plan = gather(analysis, query.routes, self._version, self._reason, pushed, portable)
-        if _shows_its_text(analysis) and (columns := binder.describe(analysis.text)) is not None:
+        if _has_derived_column_names(analysis) and (columns := binder.describe(analysis.text)) is not None:
             return replace(plan, names=tuple(column.name for column in columns))
         return plan
 
@@ -268,7 +268,7 @@ def _pruned(query: Query, parameters: Parameters, statistics: Statistics | None)
 
 def _may_route(analysis: Analysis) -> bool:
     """Return whether a statement means the same on a shard as on the gateway."""
-    return not analysis.others and not analysis.uses_row_numbers() and not analysis.tells_its_database()
+    return not analysis.others and not analysis.uses_row_numbers() and not analysis.exposes_database_name()
 
 
 def _routed(routes: dict[TableRef, TableRoute], version: int) -> Plan | None:
@@ -290,7 +290,7 @@ def _by_unique_key(
     return RoutedShape((replace(router, comparisons=named[1]),), version, named[0])
 
 
-def _shows_its_text(analysis: Analysis) -> bool:
+def _has_derived_column_names(analysis: Analysis) -> bool:
     """Return whether the merge SQL could change a result column name derived from a subquery or COLUMNS."""
     return any(
         not isinstance(projection, exp.Alias) and projection.find(exp.Select, exp.Columns) is not None

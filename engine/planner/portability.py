@@ -11,8 +11,8 @@ from ..parser.lexer import significant
 from .analysis import Analysis
 from .binder import Binder
 from .filters import Portable
-from .parsing import DIALECT, condition_span
 from .rewrite.names import is_repeatable
+from .sqlglot_parser import DIALECT, condition_span
 
 
 def portable_in(analysis: Analysis, binder: Binder) -> Portable:

@@ -22,7 +22,7 @@ from .plan import TableRoute
 from .statistics import Bounds, ShardBounds, Statistics
 from .unique_keys import named_key, named_values
 
-FEWEST_TO_PLAN_FOR = 16
+MIN_SHARDS_TO_REPLAN = 16
 """With fewer shards than this, parameter values are not used for pruning.
 
 Pruning by value means planning each execution. That takes 19 ms against 8 ms for a cached all-shard plan at 8 shards,
@@ -40,7 +40,7 @@ def prune(
     used = [one for one in comparisons if _bounded_type(kinds.get(one.column.lower(), "")) is not None]
     by_value = any(constant.parameter is not None for one in used for constant in one.constants)
     wanted = _restrictions(used, kinds, parameters)
-    if not wanted or (by_value and len(route.shards) < FEWEST_TO_PLAN_FOR):
+    if not wanted or (by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN):
         return route
     known = statistics.bounds(route.table, tuple(wanted))
     if not any(bounds is None or _has_rows(bounds) for bounds in known):
@@ -81,7 +81,7 @@ def prune_by_key(
     if named is None or values is None:
         return route
     by_value = any(constant.parameter is not None for one, _, _ in named[1] for constant in one.constants)
-    if by_value and len(route.shards) < FEWEST_TO_PLAN_FOR and not (is_alone and len(values) == 1):
+    if by_value and len(route.shards) < MIN_SHARDS_TO_REPLAN and not (is_alone and len(values) == 1):
         return route
     lacking = statistics.lacking(route.table, named[0], values)
     left_out = [shard for shard in route.shards if shard in lacking]

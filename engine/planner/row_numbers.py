@@ -60,7 +60,7 @@ def with_row_numbers(text: str, catalog: Catalog, numbered: Numbered, temporarie
         return text
     edits = [(ref.start, ref.end, _subquery(ref, numbered)) for ref in refs]
     for scope in {id(_scope(ref)): _scope(ref) for ref in refs}.values():
-        edits += _hiding(Reader(text), scope, [ref for ref in refs if _scope(ref) is scope])
+        edits += _hide_rowids(Reader(text), scope, [ref for ref in refs if _scope(ref) is scope])
     for start, end, words in sorted(edits, reverse=True):
         text = text[:start] + words + text[end:]
     return text
@@ -109,7 +109,7 @@ def _subquery(ref: TableRef, numbered: Numbered) -> str:
     return numbered_rows(ref.table, numbered) + ("" if ref.has_alias else f" AS {quote_identifier(ref.name)}")
 
 
-def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:
+def _hide_rowids(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterator[_Edit]:
     """Yield the edits that exclude the rowids of `refs` from the stars in `scope`."""
     names = {ref.name.lower() for ref in refs}
     columns = {column.name.lower() for ref in refs for column in ref.table.columns}
@@ -125,7 +125,7 @@ def _hiding(reader: Reader, scope: exp.Expr, refs: Sequence[TableRef]) -> Iterat
         qualifier = node.parent.table.lower() if isinstance(node.parent, exp.Column) else ""
         meant = [ref for ref in refs if qualifier in ("", ref.name.lower())]
         if meant and isinstance(scope, exp.Select):
-            yield _excluding(reader, node, meant)
+            yield _exclude_edit(reader, node, meant)
 
 
 def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
@@ -137,7 +137,7 @@ def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
     return isinstance(node, exp.Pivot) or (isinstance(node, exp.Join) and node.method.upper() == "NATURAL")
 
 
-def _excluding(reader: Reader, star: exp.Star, refs: Sequence[TableRef]) -> _Edit:
+def _exclude_edit(reader: Reader, star: exp.Star, refs: Sequence[TableRef]) -> _Edit:
     listed = ", ".join(f"{quote_identifier(ref.name)}.rowid" for ref in refs)
     starts = [lexeme.start for lexeme in reader.lexemes]
     if not star.meta.get("start"):  # This is a FROM without SELECT.

@@ -11,14 +11,14 @@ from sqlglot import exp
 from ..catalog.model import Catalog
 from ..parser.fingerprint import number_parameters
 from ..types import Parameters
-from .aggregate import grouping_of, groups_stay_apart, is_aggregate
+from .aggregate import anchor_grouped_by_shard_key, grouping_of, is_aggregate
 from .analysis import analyse
 from .binder import Binder
-from .block import Block, as_block, function_trouble
+from .block import Block, as_block, function_pushdown_obstacle
 from .conditions import collect
-from .parsing import DIALECT
 from .query import Query
 from .route import routers
+from .sqlglot_parser import DIALECT
 
 _NEED_ALL_ROWS = {"order": "ORDER BY", "limit": "LIMIT", "offset": "OFFSET", "distinct": "DISTINCT"}
 _NAMED = frozenset({"this", "alias"})
@@ -46,7 +46,7 @@ def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) 
         return f"it reads relations that are not tables of the database: {', '.join(dict.fromkeys(analysis.others))}"
     if not analysis.refs:
         return "it reads no table"
-    if analysis.uses_row_numbers() or analysis.tells_its_database():
+    if analysis.uses_row_numbers() or analysis.exposes_database_name():
         return "it uses values that differ between shards"
     if not binder.same_meaning(text, analysis.root.sql(dialect=DIALECT)):
         return "the query could not be parsed reliably"
@@ -71,7 +71,7 @@ def _only_source(select: exp.Expr, binder: Binder) -> exp.Expr | None:
     own = (node for part in (*select.expressions, select.args.get("where")) if part for node in part.walk())
     if any(isinstance(node, exp.Select) or is_aggregate(node, binder) for node in own):
         return None
-    return None if function_trouble(select, binder) else source.this
+    return None if function_pushdown_obstacle(select, binder) else source.this
 
 
 def _why_merged(block: Block, binder: Binder) -> str | None:
@@ -83,6 +83,6 @@ def _why_merged(block: Block, binder: Binder) -> str | None:
     if isinstance(grouping, str):
         return grouping
     is_aggregated = grouping.is_aggregated or block.select.args.get("having") is not None
-    if is_aggregated and groups_stay_apart(block, grouping) is None:
+    if is_aggregated and anchor_grouped_by_shard_key(block, grouping) is None:
         return "it aggregates without grouping by the shard key"
     return None

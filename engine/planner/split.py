@@ -20,14 +20,14 @@ from sqlglot import exp
 
 from ..lazy import dataclass
 from ..types import Column, quote_identifier
-from .aggregate import Grouping, counted_in, grouping_of, groups_stay_apart, not_mergeable
+from .aggregate import Grouping, anchor_grouped_by_shard_key, counted_in, grouping_of, not_mergeable
 from .analysis import TableRef
 from .binder import Binder
 from .block import Block, as_block, render
-from .mergeable import Kinds, TwoSteps, telling_arguments, two_steps
-from .parsing import DIALECT
+from .mergeable import Kinds, TwoPhaseAggregate, two_phase_aggregate, type_sensitive_arguments
 from .plan import Fragment, FragmentSlot, Piece, Plan
 from .query import Query
+from .sqlglot_parser import DIALECT
 from .tier import Tier
 
 MOST_GROUPS = 4096
@@ -81,7 +81,7 @@ def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Bin
     shape = _shape_of(block, grouping, copies_rows=query.copies_rows)
     if isinstance(shape, str):
         return shape
-    if not query.copies_rows and _repeats_much(block, binder):
+    if not query.copies_rows and _repeats_reference_work(block, binder):
         return "each shard would read and hash the same reference tables"
     if not binder.same_meaning(text, block.select.sql(dialect=DIALECT)):
         return "the statement cannot be rewritten without changing its meaning"
@@ -91,13 +91,13 @@ def push_block(query: Query, select: exp.Expr, text: str, name: str, binder: Bin
     if shape is Shape.PARTIAL_AGGREGATES:
         if not query.copies_rows and _has_many_groups(block, grouping, binder):
             return "it has too many groups to benefit from partial aggregation"
-        pushed = _push_parts(block, grouping, columns, binder)
+        pushed = _push_partial_aggregates(block, grouping, columns, binder)
     else:
         pushed = _push_whole(block, grouping, columns)
     if isinstance(pushed, str):
         return pushed
     pieces, before, after, states = pushed
-    because = _reason(shape, groups_stay_apart(block, grouping))
+    because = _reason(shape, anchor_grouped_by_shard_key(block, grouping))
     used = tuple(query.routes[ref] for ref in block.refs)
     fragment = Fragment(name, pieces, block.shards, used, because, states)
     return PushedBlock(before, fragment, after)
@@ -129,7 +129,7 @@ def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape |
     if distinct is not None and distinct.args.get("on"):
         return "DISTINCT ON needs all rows in one place"
     if grouping.is_aggregated:
-        if grouping.groups and groups_stay_apart(block, grouping) is not None:
+        if grouping.groups and anchor_grouped_by_shard_key(block, grouping) is not None:
             return Shape.GROUPS_APART
         if distinct is not None:
             return "DISTINCT of aggregates is merged at the gateway"
@@ -149,13 +149,15 @@ Pushed = tuple[tuple[Piece, ...], str, str, tuple[tuple[str, str], ...]]
 """This holds the fragment's SQL, the merge SQL before and after it, and its aggregate state columns."""
 
 
-def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], binder: Binder) -> Pushed | str:
+def _push_partial_aggregates(
+    block: Block, grouping: Grouping, columns: Sequence[Column], binder: Binder
+) -> Pushed | str:
     """Push partial aggregation down to the shards, and merge the partial results at the gateway."""
     select = block.select
     steps = _two_steps(block, grouping, binder)
     if steps is None:
         return "the types of the aggregates cannot be determined"
-    key, value = _unused("g", select), _unused("a", select)
+    key, value = _unused_prefix("g", select), _unused_prefix("a", select)
     names: dict[exp.Expr, exp.Expr] = {}
     projections: list[Piece] = []
     for number, group in enumerate(grouping.groups, start=1):
@@ -185,7 +187,7 @@ def _push_parts(block: Block, grouping: Grouping, columns: Sequence[Column], bin
     return merge if isinstance(merge, str) else (tuple(text_of), *merge, tuple(states.items()))
 
 
-def _repeats_much(block: Block, binder: Binder) -> bool:
+def _repeats_reference_work(block: Block, binder: Binder) -> bool:
     """Return whether repeating the reference table work on each shard costs more than pushdown saves."""
     if len(block.shards) < 2 or not any(ref.table.is_reference for ref in block.refs):
         return False
@@ -227,9 +229,9 @@ def _select_of(parts: Mapping[str, exp.Expr | Sequence[exp.Expr] | None]) -> exp
     )
 
 
-def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoSteps] | None:
+def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoPhaseAggregate] | None:
     """Return the two phases of each aggregate, or None if DuckDB cannot determine their types."""
-    arguments = [telling_arguments(aggregate) for aggregate in grouping.aggregates]
+    arguments = [type_sensitive_arguments(aggregate) for aggregate in grouping.aggregates]
     listed = [aggregate.sql(dialect=DIALECT) for aggregate in grouping.aggregates]
     # `any_value` has the type of its argument.
     listed += [f"any_value({argument.sql(dialect=DIALECT)})" for given in arguments for argument in given]
@@ -242,7 +244,7 @@ def _two_steps(block: Block, grouping: Grouping, binder: Binder) -> list[TwoStep
     results = [next(kinds) for _ in grouping.aggregates]
     others, grouped = grouping.aggregates, bool(grouping.groups)
     return [
-        two_steps(aggregate, others, grouped, Kinds(result, tuple(next(kinds) for _ in given)))
+        two_phase_aggregate(aggregate, others, grouped, Kinds(result, tuple(next(kinds) for _ in given)))
         for aggregate, result, given in zip(grouping.aggregates, results, arguments, strict=True)
     ]
 
@@ -260,7 +262,7 @@ def _merge_of_parts(
     parts: list[str] = []
     for projection, column in zip(select.expressions, columns, strict=True):
         merged = _renamed(projection.unalias(), names)
-        if _leftover(merged, set()):
+        if _has_unmapped_column(merged, set()):
             return "a result column is neither grouped nor aggregated"
         parts.append(f"{merged.sql(dialect=DIALECT)} AS {quote_identifier(column.name)}")
     before = f"SELECT {', '.join(parts)} FROM "
@@ -276,10 +278,10 @@ def _merge_of_parts(
             continue
         if renamed is None:
             return f"{clause.key.upper()} uses a name that could be an input or an output column"
-        if _leftover(renamed, aliases):
+        if _has_unmapped_column(renamed, aliases):
             return f"{clause.key.upper()} uses a column that is neither grouped nor aggregated"
         after += f" {renamed.sql(dialect=DIALECT).strip()}"
-    return before, after + _cutting(select)
+    return before, after + _limit_offset_sql(select)
 
 
 def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> Pushed | str:
@@ -289,7 +291,7 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
         return "a star with LIMIT or DISTINCT is merged at the gateway"
     distinct = select.args.get("distinct") is not None
     limit, offset = select.args.get("limit"), select.args.get("offset")
-    prefix = _unused("c", select)
+    prefix = _unused_prefix("c", select)
     projections = [
         exp.alias_(projection.unalias().copy(), f"{prefix}{number}")
         for number, projection in enumerate(select.expressions, start=1)
@@ -329,10 +331,10 @@ def _push_whole(block: Block, grouping: Grouping, columns: Sequence[Column]) -> 
     before = f"SELECT {'DISTINCT ' if distinct else ''}{listed} FROM "
     # With DISTINCT, all sort keys are output columns and can be given by position.
     after = _order_by("{}" if distinct else f"{_ALIAS}.{prefix}{{}}", sorting)
-    return tuple(text), before, after + _cutting(select), ()
+    return tuple(text), before, after + _limit_offset_sql(select), ()
 
 
-def _unused(letter: str, select: exp.Select) -> str:
+def _unused_prefix(letter: str, select: exp.Select) -> str:
     """Return a prefix, based on `letter`, for numbered fragment columns that collide with no name in the SELECT.
 
     DuckDB lets WHERE, HAVING and later output columns refer to output aliases, so a generated alias could otherwise
@@ -411,7 +413,7 @@ def _fragment_limit(limit: exp.Expr | None, offset: exp.Expr | None) -> str | No
     return str(int(str(count.this)) + int(str(skip.this)))
 
 
-def _cutting(select: exp.Select) -> str:
+def _limit_offset_sql(select: exp.Select) -> str:
     """Return the LIMIT and OFFSET clauses for the merge SQL."""
     parts = [select.args.get("limit"), select.args.get("offset")]
     return "".join(f" {part.sql(dialect=DIALECT).strip()}" for part in parts if part is not None)
@@ -420,7 +422,8 @@ def _cutting(select: exp.Select) -> str:
 def _renamed(node: exp.Expr, names: dict[exp.Expr, exp.Expr]) -> exp.Expr:
     """Replace each grouping key and aggregate in `node` with its merge expression.
 
-    Subqueries are left unchanged, since the same text may mean other columns there. `_leftover` then detects them.
+    Subqueries are left unchanged, since the same text may mean other columns there. `_has_unmapped_column` then detects
+    them.
     """
 
     def renamed(part: exp.Expr) -> exp.Expr:
@@ -453,7 +456,7 @@ def _renamed_order(order: exp.Expr, select: exp.Select, names: dict[exp.Expr, ex
     return order
 
 
-def _leftover(node: exp.Expr, aliases: set[str]) -> bool:
+def _has_unmapped_column(node: exp.Expr, aliases: set[str]) -> bool:
     """Return whether an expression still uses a table column that the fragment does not provide."""
     return any(
         column.table != _ALIAS and (column.table or column.name.lower() not in aliases)

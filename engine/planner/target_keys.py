@@ -11,14 +11,14 @@ from collections.abc import Collection, Iterator
 from sqlglot import exp
 
 from ..catalog.model import Catalog
-from ..parser.dml import parse_change
+from ..parser.dml import parse_dml
 from ..parser.lexer import significant
 from ..types import quote_identifier
 from .analysis import Analysis, TableRef, analyse, conjuncts, source_count
 from .binder import Binder
-from .conditions import has_column, is_ranked
+from .conditions import has_column, is_position_sensitive
 from .fallback import scan_filter
-from .parsing import DIALECT
+from .sqlglot_parser import DIALECT
 
 _ARITHMETIC = (exp.Add, exp.Sub, exp.Mul, exp.Neg, exp.Paren, exp.Literal, exp.Column, exp.Identifier)
 """sqlglot regenerates these nodes without changing their meaning."""
@@ -73,7 +73,7 @@ def _own_filter(analysis: Analysis, ref: TableRef, catalog: Catalog, binder: Bin
     is_filtered = ref.node is root.this or (_join_conditions(root) and not ref.node.args.get("pivots"))
     if _scope_of(ref) is not root or not isinstance(root, exp.Update | exp.Delete):
         return scan_filter(analysis, ref, binder) or "true"
-    parts = parse_change(analysis.text) if is_filtered and not is_ranked(ref, root) else None
+    parts = parse_dml(analysis.text) if is_filtered and not is_position_sensitive(ref, root) else None
     if parts is None or parts.condition is None:
         return "true"
     query = analyse(f"SELECT 1 FROM {_relation(ref)} WHERE {parts.condition.text}", catalog)
@@ -99,7 +99,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
     root, scope = analysis.root, _scope_of(ref)
     if (
         scope is None
-        or is_ranked(ref, scope)
+        or is_position_sensitive(ref, scope)
         or ref.node.args.get("pivots")
         or ref.name.lower() == source.name.lower()
     ):

@@ -17,13 +17,13 @@ from .comparison import Comparison, Operator
 
 MOST_VALUES = 64
 
-OfColumn = tuple[Comparison, str, str]
+ColumnComparison = tuple[Comparison, str, str]
 """This is a comparison with its column's name and type."""
 
 
 def named_key(
     table: Table, comparisons: Sequence[Comparison]
-) -> tuple[UniqueKey, tuple[OfColumn, ...]] | None:
+) -> tuple[UniqueKey, tuple[ColumnComparison, ...]] | None:
     """Return a unique key whose columns are all equated with constants, and those comparisons; or None."""
     if not (keys := table.global_keys):
         return None
@@ -36,7 +36,7 @@ def named_key(
 
 
 def named_values(
-    comparisons: Sequence[OfColumn], parameters: Parameters, literals: Sequence[str] | None = None
+    comparisons: Sequence[ColumnComparison], parameters: Parameters, literals: Sequence[str] | None = None
 ) -> list[tuple[Any, ...]] | None:
     """Return the selected key values in the key's types, or None if they are uncertain or too many."""
     columns = []

@@ -70,7 +70,8 @@ class Bound:
         return True
 
     def guarded(self, expression: str) -> str:
-        """Wrap an expression so that it fails, with an error that `named` recognizes, if its value does not fit.
+        """Wrap an expression so that it fails, with an error that `translate_guard_error` recognizes, if its value does
+        not fit.
 
         The guard truncates excess blanks. The elements of numeric arrays are not checked.
         """
@@ -116,8 +117,8 @@ class Bound:
 
     def _failing(self, text: str, kind: str) -> str:
         """Return a cast that always fails. The WAL treats a cast as harmless, but not a call of `error`."""
-        told = f"{self.kind}({self.length})" if self.length else "numeric"
-        return f"CAST({quote_string(f'column {self.column} does not fit {told}: ')} || {text} AS {kind})"
+        type_name = f"{self.kind}({self.length})" if self.length else "numeric"
+        return f"CAST({quote_string(f'column {self.column} does not fit {type_name}: ')} || {text} AS {kind})"
 
 
 def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
@@ -130,7 +131,7 @@ def bound_of(column: Column, *, rounds: bool = False) -> Bound | None:
     return None if found is None else Bound(column.name, found[1], int(found[2]), is_array)
 
 
-def named(error: Error) -> Error:
+def translate_guard_error(error: Error) -> Error:
     """Convert the failure of a guard into an error that names the column. Return other errors unchanged."""
     found = _REFUSED.match(error.message)
     if found is None:

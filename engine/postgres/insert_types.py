@@ -26,7 +26,7 @@ _NUMBER = r"-?[0-9]+(?:\.[0-9]+)?"
 
 
 @dataclass(frozen=True, slots=True)
-class Takes:
+class AcceptedValues:
     """This describes the values that a column type converts exactly as it would convert their text.
 
     `casts` are the type's names, and `kinds` the Python types of parameters. `texts` is a pattern for the values' text,
@@ -39,21 +39,23 @@ class Takes:
     is_quoted: bool = True
 
 
-_TAKES = {
-    "SMALLINT": Takes(("smallint", "int2"), (int,), "-?[0-2]?[0-9]{1,4}", is_quoted=False),
-    "INTEGER": Takes(("integer", "int", "int4"), (int,), "-?[01]?[0-9]{1,9}", is_quoted=False),
-    "BIGINT": Takes(("bigint", "int8"), (int,), "-?[0-8]?[0-9]{1,18}", is_quoted=False),
-    "DOUBLE": Takes(
+_ACCEPTED_VALUES = {
+    "SMALLINT": AcceptedValues(("smallint", "int2"), (int,), "-?[0-2]?[0-9]{1,4}", is_quoted=False),
+    "INTEGER": AcceptedValues(("integer", "int", "int4"), (int,), "-?[01]?[0-9]{1,9}", is_quoted=False),
+    "BIGINT": AcceptedValues(("bigint", "int8"), (int,), "-?[0-8]?[0-9]{1,18}", is_quoted=False),
+    "DOUBLE": AcceptedValues(
         ("double precision", "float8"), (float, int), rf"{_NUMBER}(?:e[-+]?[0-9]{{1,2}})?", is_quoted=False
     ),
-    "DECIMAL": Takes((), (Decimal, int), _NUMBER, is_quoted=False),
-    "BOOLEAN": Takes(("boolean", "bool"), (bool,), "(?i:true|false)", is_quoted=False),
-    "VARCHAR": Takes(("varchar", "text"), (str,), "(?s:.*)"),
-    "UUID": Takes(("uuid",), (UUID,), "[-0-9a-f]{36}"),
-    "DATE": Takes(("date",), (date,), _DAY),
-    "TIME": Takes(("time", "time without time zone"), (time,), _TIME),
-    "TIMESTAMP": Takes(("timestamp", "timestamp without time zone"), (datetime,), f"{_DAY}[ T]{_TIME}"),
-    "TIMESTAMP WITH TIME ZONE": Takes(
+    "DECIMAL": AcceptedValues((), (Decimal, int), _NUMBER, is_quoted=False),
+    "BOOLEAN": AcceptedValues(("boolean", "bool"), (bool,), "(?i:true|false)", is_quoted=False),
+    "VARCHAR": AcceptedValues(("varchar", "text"), (str,), "(?s:.*)"),
+    "UUID": AcceptedValues(("uuid",), (UUID,), "[-0-9a-f]{36}"),
+    "DATE": AcceptedValues(("date",), (date,), _DAY),
+    "TIME": AcceptedValues(("time", "time without time zone"), (time,), _TIME),
+    "TIMESTAMP": AcceptedValues(
+        ("timestamp", "timestamp without time zone"), (datetime,), f"{_DAY}[ T]{_TIME}"
+    ),
+    "TIMESTAMP WITH TIME ZONE": AcceptedValues(
         ("timestamptz", "timestamp with time zone"),
         (datetime,),
         f"{_DAY}[ T]{_TIME}[-+][0-9]{{2}}:[0-9]{{2}}",
@@ -65,7 +67,7 @@ _TAKES = {
 class Destination(InsertTarget):
     """A destination is an INSERT's table and columns, with the values that each column accepts."""
 
-    takes: tuple[Takes, ...]
+    takes: tuple[AcceptedValues, ...]
 
     def fits(self, values: Sequence[Sequence[Any]]) -> bool:
         """Returns whether these values, by column, can be stored unchanged. Raises DataError as `Bound.fits` does."""
@@ -89,9 +91,9 @@ def destination_of(session: ClientSession, rows: Rows, in_duckdb: Callable[[str]
     columns = target.columns
     if not all(columns[at].type.startswith("TIMESTAMP") for at in rows.clocks):
         return None
-    takes: list[Takes] = []
+    takes: list[AcceptedValues] = []
     for column, casts in zip(columns, rows.casts, strict=True):
-        found = _TAKES.get(column.type.partition("(")[0]) if column.type[-1] != "]" else None
+        found = _ACCEPTED_VALUES.get(column.type.partition("(")[0]) if column.type[-1] != "]" else None
         if found is None or not casts.issubset(found.casts):
             return None
         takes.append(found)

@@ -18,10 +18,10 @@ from ..parser.classify import StatementKind
 from ..parser.value_rows import Rows, rows_in
 from ..types import Parameters
 from .client import PostgresClient
-from .insert_types import Destination, Takes, destination_of
+from .insert_types import AcceptedValues, Destination, destination_of
 from .pg_catalog.types import duckdb_type, pg_type
 from .statement import Statement
-from .value_checks import written
+from .value_checks import value_checks_for
 
 
 class LongInsert(Statement):
@@ -59,7 +59,7 @@ class LongInsert(Statement):
     def _run_as_sql(self, values: Sequence[Any]) -> Result:
         """Runs the client's own statement, with the checks that its columns need."""
         state = self._state
-        check = partial(written, state.session, self._sql, self.kind, rounds=state.rounds_numeric)
+        check = partial(value_checks_for, state.session, self._sql, self.kind, rounds=state.rounds_numeric)
         if (found := check()) is not None and not found.fits(values):
             found = check(guards_all=True)
         try:
@@ -116,7 +116,7 @@ def _value(text: str, parameters: Sequence[Any]) -> Any:
     return None if text[0] in "nN" else text
 
 
-def _are_certain(takes: Takes, texts: Sequence[str], values: Sequence[Any]) -> bool:
+def _are_certain(takes: AcceptedValues, texts: Sequence[str], values: Sequence[Any]) -> bool:
     """Return whether a column converts each value's text as it would the value. `texts` is the SQL of each."""
     fits = re.compile(takes.texts).fullmatch
     return all(

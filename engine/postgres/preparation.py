@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 from ..admin import console
 from ..commands.describe import Described, parameter_count
 from ..errors import Error, NotSupportedError
-from ..executor.layout_changes import ABOUT_ROWS, OutdatedTranslationError
+from ..executor.layout_changes import ROW_STATEMENTS, OutdatedTranslationError
 from ..executor.translations import Translated, has_same_definitions, in_dialect
 from ..gateway.results.result import Result
 from ..lazy import dataclass
@@ -28,9 +28,9 @@ from ..parser.target import name_of_target
 from ..parser.value_rows import LONG, with_first_row
 from ..types import Column
 from .client import PostgresClient
-from .column_bounds import named
-from .ddl.recognition import without_defaults
-from .dialect.additions import goes_by_values, is_about_catalog, translated
+from .column_bounds import translate_guard_error
+from .ddl.recognition import without_noise_words
+from .dialect.additions import depends_on_values, is_about_catalog, translated
 from .dialect.additions.time_offsets import ZONED
 from .dialect.additions.untyped import types_of_texts
 from .long_inserts import find_long_insert
@@ -46,14 +46,14 @@ from .pg_catalog.types import (
     pg_type,
 )
 from .statement import Statement
-from .value_checks import KnownTexts, Written, with_digits
+from .value_checks import ValueCheckCache, ValueChecks, with_digits
 
 if TYPE_CHECKING:
     from ..catalog.model import Catalog
     from ..parser.search_path import SearchPath
     from .dialect.translation import Translation
 
-_LEAVES_NOTHING = frozenset(
+_SIDE_EFFECT_FREE = frozenset(
     {
         StatementKind.QUERY,
         StatementKind.SHOW_CATALOG,
@@ -62,8 +62,8 @@ _LEAVES_NOTHING = frozenset(
         StatementKind.EMPTY,
     }
 )
-DEFINITIONS = DDL | {StatementKind.MATERIALIZED}
-OUTSIDE = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
+DDL_KINDS = DDL | {StatementKind.MATERIALIZED}
+NON_TRANSACTIONAL_KINDS = frozenset({StatementKind.FILES, StatementKind.ATTACHMENT, StatementKind.CHECKPOINT})
 """These kinds of statements run outside transactions and return no rows."""
 _MAY_WRITE = re.compile(
     r"(?is)\s*(?:/\*.*?\*/\s*)?(?:insert|update|merge|execute|copy|with\b.*\b(?:insert|update))\b"
@@ -96,7 +96,7 @@ class Prepared:
     is_catalog: bool = False
     has_run: bool = False
     translation: Translation | None = None
-    written: Written | None = None
+    written: ValueChecks | None = None
     source: str = ""
     """This is the client's text, which `resolution` turned into `sql` under the search path `path`."""
     path: SearchPath | None = None
@@ -117,7 +117,11 @@ class Prepared:
             self.resolution.relocate(error)
         if self.written is not None:
             return self.written.told(error)
-        return named(error) if self.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN) else error
+        return (
+            translate_guard_error(error)
+            if self.kind in (StatementKind.PREPARED, StatementKind.EXPLAIN)
+            else error
+        )
 
     def is_current(self, state: PostgresClient) -> bool:
         """Returns whether translating it again would give the same result, apart from the search path."""
@@ -138,7 +142,7 @@ class Prepared:
     @property
     def has_one_text(self) -> bool:
         """Return whether the engine always gets `text`, whatever the parameter values."""
-        return not (self.own or self.is_catalog or goes_by_values(self.sql) or NUMERIC in self.text)
+        return not (self.own or self.is_catalog or depends_on_values(self.sql) or NUMERIC in self.text)
 
     @property
     def query(self) -> str:
@@ -167,7 +171,7 @@ class Preparer(Generic[_P]):
         self._make, self._find = make, find
         self._state = state
         self._is_console = is_console
-        self._texts = KnownTexts()
+        self._texts = ValueCheckCache()
         self.has_caught_up = False
         """This is set once this node has all DDL that was committed before the current series of messages."""
 
@@ -214,15 +218,15 @@ class Preparer(Generic[_P]):
         self._catch_up(prepared.source)
         if prepared.is_current(self._state) and self._has_same_names(prepared):
             return prepared
-        anew = self._again(prepared, prepared.declared)
-        if anew.types != prepared.types:  # The client encodes values for the types it was given.
-            anew = replace(self._again(prepared, prepared.types), types=prepared.types)
+        fresh = self._prepare_again(prepared, prepared.declared)
+        if fresh.types != prepared.types:  # The client encodes values for the types it was given.
+            fresh = replace(self._prepare_again(prepared, prepared.types), types=prepared.types)
         if prepared.described is not None and prepared.described.columns and prepared.own is None:
-            self.describe(anew)
-            check_columns(prepared, self.known_columns(anew) or ())
-        return anew
+            self.describe(fresh)
+            check_columns(prepared, self.known_columns(fresh) or ())
+        return fresh
 
-    def _again(
+    def _prepare_again(
         self,
         prepared: _P,
         declared: Sequence[int],
@@ -256,7 +260,7 @@ class Preparer(Generic[_P]):
             is_as_written = one.text is short and not (one.own or one.described or one.translation)
             if is_as_written and self._texts.written(self._state, sql, one.kind) is None:
                 return replace(one, sql=sql, text=sql)
-        sql = without_defaults(sql)
+        sql = without_noise_words(sql)
         own = self._find(sql)
         if own is not None:
             types = self._types(own.query, declared)[0] if own.query else ()
@@ -315,9 +319,9 @@ class Preparer(Generic[_P]):
         is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
         written = text if is_as_written else prepared.sql
         if own is None and not prepared.is_catalog:
-            self._state.uses_tables = self._state.uses_tables or prepared.kind not in DEFINITIONS
+            self._state.uses_tables = self._state.uses_tables or prepared.kind not in DDL_KINDS
             session = self._state.session
-            if prepared.catalog is not None and prepared.kind in ABOUT_ROWS:
+            if prepared.catalog is not None and prepared.kind in ROW_STATEMENTS:
                 session.context.translated = Translated(text, prepared.catalog)
             try:
                 return session.execute(text, values, arrow=self._state.takes_arrow, written=written)
@@ -341,17 +345,17 @@ class Preparer(Generic[_P]):
         if not prepared.is_current(self._state):
             prepared = self.renewed(prepared)
         if values and prepared.written is not None and not prepared.written.fits(values):
-            return self._again(prepared, prepared.types, values, guards_all=True)
+            return self._prepare_again(prepared, prepared.types, values, guards_all=True)
         is_of_session = prepared.is_catalog and self._state.session.context.has_own_state
         # Only strings are inlined in a translation, so other values of the declared types cannot change it.
         may_differ = (
             values
             and prepared.own is None
-            and goes_by_values(prepared.sql)
+            and depends_on_values(prepared.sql)
             and (prepared.declared != prepared.types or any(isinstance(one, str) for one in values))
         )
         if is_of_session or may_differ:
-            return self._again(prepared, prepared.types, values or ())
+            return self._prepare_again(prepared, prepared.types, values or ())
         return prepared
 
     def in_duckdb(self, sql: str) -> str:
@@ -370,13 +374,13 @@ class Preparer(Generic[_P]):
         count = max(parameter_count(text), len(declared)) if "$" in text or declared else 0
         types = tuple(declared) + (0,) * (count - len(declared))
         if all(duckdb_type(one) is not None for one in types):
-            return self._with_places(text, types), None
+            return self._with_inferred_types(text, types), None
         described = self._state.session.describe(text, [duckdb_type(one) if one else None for one in types])
         told = zip(types, described.parameters, strict=False)
         named = in_catalog if is_catalog else str
         return tuple(oid if duckdb_type(oid) else pg_type(named(kind)).oid for oid, kind in told), described
 
-    def _with_places(self, text: str, types: tuple[int, ...]) -> tuple[int, ...]:
+    def _with_inferred_types(self, text: str, types: tuple[int, ...]) -> tuple[int, ...]:
         """Replace declared string types by the types that the parameters' positions require, such as `bytea`."""
         if not _TEXTS.isdisjoint(types):
             places = types_of_texts(self._state.session.context, text)
@@ -410,17 +414,21 @@ def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
     return role, state.rounds_numeric, context.temporaries and context.gateway.names_epoch
 
 
-def is_silent(prepared: Prepared) -> bool:
-    return prepared.own is None and prepared.kind in (*OUTSIDE, *DEFINITIONS, StatementKind.TRANSACTION)
+def returns_no_rows(prepared: Prepared) -> bool:
+    return prepared.own is None and prepared.kind in (
+        *NON_TRANSACTIONAL_KINDS,
+        *DDL_KINDS,
+        StatementKind.TRANSACTION,
+    )
 
 
-def leaves_nothing(prepared: Prepared) -> bool:
+def is_side_effect_free(prepared: Prepared) -> bool:
     """Return whether a statement only reads, and holds nothing until the end of the transaction."""
     if prepared.own is not None:
         return False
     if prepared.kind is StatementKind.EXPLAIN:
         return not parse_explain(prepared.text).analyze
-    return prepared.kind in _LEAVES_NOTHING
+    return prepared.kind in _SIDE_EFFECT_FREE
 
 
 def check_columns(prepared: Prepared, columns: Sequence[Column]) -> None:

@@ -42,8 +42,8 @@ class Signal(Statement):
     def _send(self, number: int) -> bool:
         session = self._state.session
         if session.context.gateway.sessions.find(f"s{number}") is None:
-            told = f"PID {number} is not a PostgreSQL server process"
-            self._state.tell(Notice(told, sqlstate="01000", severity="WARNING"))
+            message = f"PID {number} is not a PostgreSQL server process"
+            self._state.tell(Notice(message, sqlstate="01000", severity="WARNING"))
             return False
         session.execute(f"{_COMMANDS[self._function]} 's{number}'").close()
         return True

@@ -40,7 +40,7 @@ def refuse_parameters(parameters: Parameters) -> None:
         raise ProgrammingError("this statement takes no parameters", sqlstate="42P02")
 
 
-class Warned(Statement):
+class NoticeOnly(Statement):
     """This statement only sends a notice to the client."""
 
     def __init__(self, state: PostgresClient, tag: str, warning: Notice) -> None:

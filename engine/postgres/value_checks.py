@@ -23,18 +23,18 @@ from ..errors import Error
 from ..lazy import dataclass
 from ..parser.classify import StatementKind, classify
 from ..parser.declared_types import DECIMALS, DIGITS, NUMERIC, digits_of, numeric_for
-from ..parser.dml import parse_change
+from ..parser.dml import parse_dml
 from ..parser.edits import Edit, edited
 from ..parser.explain import parse_explain
 from ..parser.insert import InsertParts, parse_insert
 from ..parser.lexer import Kind, Lexeme, significant
 from ..parser.names import folded, name_at
 from ..parser.reader import Piece, Reader, assignments
-from ..parser.writable_ctes import changes_within
+from ..parser.writable_ctes import find_writable_ctes
 from ..storage import duck
 from ..types import Column, quote_identifier, quote_string
 from .client import ClientSession, PostgresClient
-from .column_bounds import Bound, bound_of, named
+from .column_bounds import Bound, bound_of, translate_guard_error
 
 _REMEMBERED_TEXTS, _LONG = 256, 16_384
 _WRITES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.MERGE})
@@ -57,7 +57,7 @@ _OF_ARRAYS = frozenset({"ARRAY", "NULL", "[", "]", ",", "-", "+"})
 
 
 @dataclass(slots=True)
-class Written:
+class ValueChecks:
     """This holds a statement's `text` with its guards, and the checks for its parameters.
 
     `parameters` pairs each zero-based parameter number with its column's limit. `is_guarded` means that the text
@@ -79,55 +79,57 @@ class Written:
         """Return an error of the statement as the client should see it."""
         if self.is_guarded:
             error.position = None
-        return named(error)
+        return translate_guard_error(error)
 
 
-class KnownTexts:
+class ValueCheckCache:
     """This class caches the value checks of one client, which prepares the same statements repeatedly."""
 
     def __init__(self) -> None:
         self._version: tuple[object, ...] = ()
-        self._found: BoundedCache[str, Written] = BoundedCache(_REMEMBERED_TEXTS)
+        self._found: BoundedCache[str, ValueChecks] = BoundedCache(_REMEMBERED_TEXTS)
 
     def written(
         self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
-    ) -> Written | None:
+    ) -> ValueChecks | None:
         """Return the cached result of the function `written`. DDL or a change of `round_numeric` clears the cache."""
         if kind not in _WRITES and not _nested_writes(sql, kind):
             return None
         session, rounds = state.session, state.rounds_numeric
         if guards_all:
-            return written(session, sql, kind, rounds=rounds, guards_all=True)
+            return value_checks_for(session, sql, kind, rounds=rounds, guards_all=True)
         gateway = session.context.gateway
         version = (gateway.catalog.version, rounds, session.context.temporaries and gateway.names_epoch)
         if self._version != version:
             self._version, self._found = version, BoundedCache(_REMEMBERED_TEXTS)
         if sql in self._found:
             return self._found[sql]
-        found = written(session, sql, kind, rounds=rounds)
+        found = value_checks_for(session, sql, kind, rounds=rounds)
         if found is not None and len(sql) < _LONG:
             self._found[sql] = found
         return found
 
 
-def written(
+def value_checks_for(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
-) -> Written | None:
+) -> ValueChecks | None:
     """Return the value checks that a statement needs, or None if it needs none.
 
     `rounds` is as in `bound_of`. With `guards_all`, parameters get guards too, instead of being checked by
-    `Written.fits`. Raises DataError for a literal that does not fit.
+    `ValueChecks.fits`. Raises DataError for a literal that does not fit.
     """
     guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
     text, parameters = sql, []
     for start, end in reversed(_nested_writes(sql, kind)):
         inner = sql[start:end]
-        if found := written(session, inner, classify(inner).kind, rounds=rounds, guards_all=guards_all):
+        if found := value_checks_for(
+            session, inner, classify(inner).kind, rounds=rounds, guards_all=guards_all
+        ):
             text = text[:start] + found.text + text[end:]
             parameters += found.parameters
     if kind in _WRITES and (found := _of_write(session, text, kind, rounds=rounds, guards_all=guards_all)):
-        return Written(found.text, found.text != sql, parameters + found.parameters)
-    return Written(text, text != sql, parameters) if parameters or text != sql else None
+        return ValueChecks(found.text, found.text != sql, parameters + found.parameters)
+    return ValueChecks(text, text != sql, parameters) if parameters or text != sql else None
 
 
 def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
@@ -140,12 +142,12 @@ def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
         explain = parse_explain(sql)
         return [(explain.body_start, len(sql))] if explain.analyze else []
     may_have_with = kind in _WRITES or kind in (StatementKind.ROW_LOCKS, StatementKind.DELETE)
-    return [(one.start, one.end) for one in changes_within(sql) if one.is_at_top] if may_have_with else []
+    return [(one.start, one.end) for one in find_writable_ctes(sql) if one.is_at_top] if may_have_with else []
 
 
 def _of_write(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
-) -> Written | None:
+) -> ValueChecks | None:
     target = _target(session, sql)
     if target is None:
         return None
@@ -160,7 +162,7 @@ def _of_write(
     has_exponents = _EXPONENT.search(sql) is not None and any(_is_decimal(one) for one in target.columns)
     if not has_exponents and (not bounds or _is_plain(sql, bounds)):
         return None
-    return _Writing(session, sql, target, bounds, guards_all=guards_all).result(kind)
+    return _CheckBuilder(session, sql, target, bounds, guards_all=guards_all).result(kind)
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,7 +180,7 @@ def _target(session: ClientSession, sql: str) -> _Target | None:
         named_at = name_at(significant(found[1]), 0)
         name = None if named_at is None else named_at[0]
     else:
-        parts = parse_insert(sql) or parse_change(sql)  # The statement begins with WITH.
+        parts = parse_insert(sql) or parse_dml(sql)  # The statement begins with WITH.
         name = None if parts is None else parts.name if isinstance(parts, InsertParts) else parts.target
     if name is None:
         return None
@@ -226,7 +228,7 @@ def with_digits(text: str, values: Sequence[Any] | None) -> str:
     return _CAST_PARAMETER.sub(fitting, text)
 
 
-class _Writing:
+class _CheckBuilder:
     """This class collects the guards and parameter checks of one statement."""
 
     def __init__(
@@ -243,19 +245,19 @@ class _Writing:
         self._known: frozenset[str] = frozenset()
         """These folded names are safe in a sum: numeric columns with few decimals, and their table."""
 
-    def result(self, kind: StatementKind) -> Written:
+    def result(self, kind: StatementKind) -> ValueChecks:
         """Analyze the statement and return its checks."""
         if kind is StatementKind.INSERT:
             parts = parse_insert(self._sql)
             if parts is not None:
                 self._insert(parts)
-        elif (change := parse_change(self._sql)) is not None:
+        elif (change := parse_dml(self._sql)) is not None:
             if change.source is None:
-                self._know()
+                self._use_target_scope()
             for clause in change.clauses:
                 self._assign(clause.columns or self._all_columns(len(clause.values)), clause.values)
         is_guarded = bool(self._edits)
-        return Written(
+        return ValueChecks(
             edited(self._sql, self._edits) if is_guarded else self._sql, is_guarded, self._parameters
         )
 
@@ -270,7 +272,7 @@ class _Writing:
                 self._assign(parts.columns or self._all_columns(len(values)), values, parts.body_start)
         elif not parts.is_values:
             self._select(parts, body.lexemes[start].start)
-        self._know()
+        self._use_target_scope()
         tail = Reader(parts.tail)
         do = tail.find(0, "DO")
         if do is not None and tail.word(do + 1) == "UPDATE":
@@ -311,7 +313,7 @@ class _Writing:
                 continue
             bound = self._bounds.get(folded(name))
             if bound is not None:
-                self._one(bound, value.text, value.offset + offset)
+                self._check_value(bound, value.text, value.offset + offset)
             if folded(name) in self._decimals and _EXPONENT.search(value.text) is not None:
                 self._write_out(value.text, value.offset + offset)
 
@@ -324,7 +326,7 @@ class _Writing:
                     digits = format(Decimal(lexeme.text), "f")
                     self._edits.append(Edit(start + lexeme.start, start + lexeme.end, digits))
 
-    def _one(self, bound: Bound, text: str, start: int) -> None:
+    def _check_value(self, bound: Bound, text: str, start: int) -> None:
         """Check one value against a limit, or wrap it in a guard."""
         lexemes = significant(text)
         if not self._is_checked(bound, text, lexemes, start):
@@ -337,11 +339,11 @@ class _Writing:
         if bound.is_array and lexemes[0].kind is not Kind.PARAMETER:
             return self._elements_fit(bound, lexemes)
         sign = lexemes[0].text if lexemes[0].text in ("-", "+") else ""
-        value, behind = lexemes[len(sign)], lexemes[len(sign) + 1 :]
-        if behind and (behind[0].text != "::" or _symbols(behind[1:])):
+        value, rest = lexemes[len(sign)], lexemes[len(sign) + 1 :]
+        if rest and (rest[0].text != "::" or _symbols(rest[1:])):
             return self._is_harmless(bound, lexemes)
-        if any(lexeme.text == "(" for lexeme in behind) and not text.endswith(NUMERIC):
-            return _is_cut_by(behind, bound)
+        if any(lexeme.text == "(" for lexeme in rest) and not text.endswith(NUMERIC):
+            return _is_cut_by(rest, bound)
         if value.kind is Kind.PARAMETER and value.text[1:].isdecimal():
             self._parameters.append((int(value.text[1:]) - 1, bound))
         elif value.kind is Kind.NUMBER:
@@ -379,7 +381,7 @@ class _Writing:
                 self._parameters.append((int(lexeme.text[1:]) - 1, bound))
         return True
 
-    def _know(self) -> None:
+    def _use_target_scope(self) -> None:
         """Treat names as columns of the target table from now on."""
         numbers = (folded(one.name) for one in self._target.columns if _fits(Bound(one.name), one.type))
         self._known = frozenset((*numbers, folded(self._target.name), "excluded", "coalesce"))

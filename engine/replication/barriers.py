@@ -29,14 +29,14 @@ _ATTEMPT_S = 0.5
 """An unanswered request is repeated after this long. A reply to any attempt is valid."""
 _BUSY_S = 2.0
 """A known primary gets this long to reply, even if the caller's timeout is shorter."""
-_LOOK_S = 0.05
+_POLL_S = 0.05
 _PAUSE_S = 0.02
 """This is the pause after a request that was rejected at once, as happens during a leader change."""
 LEASE_S = 0.75 * FAILURE_TIMEOUT_LEAST_MS / 1000
 """A lease lasts this long. The margin covers clock drift, and a follower's first tick coming at once."""
 
 
-class _Question:
+class _ReadRequest:
     """This is a ReadIndex request that several reads share. `index` is the reply, or None if there was none."""
 
     __slots__ = ("asked_s", "index", "over", "tried_s")
@@ -53,8 +53,8 @@ class Barriers:
     def __init__(self, driver: Driver) -> None:
         self._driver = driver
         self._guard = threading.Lock()
-        self._next: _Question | None = None
-        self._asked: dict[int, _Question] = {}
+        self._next: _ReadRequest | None = None
+        self._asked: dict[int, _ReadRequest] = {}
         # The start is random, so that a reply from before a restart cannot match a new request.
         self._context = secrets.randbits(62)
         self._lease_term = 0
@@ -67,20 +67,22 @@ class Barriers:
         wait.
         """
         begun_s = time.monotonic()
-        question: _Question | None = None
+        request: _ReadRequest | None = None
         primary: tuple[int, int | None] | None = None
-        while (waited_s := time.monotonic() - begun_s) < timeout_s or self._may_come(timeout_s, waited_s):
+        while (waited_s := time.monotonic() - begun_s) < timeout_s or self._may_still_reply(
+            timeout_s, waited_s
+        ):
             status = self._driver.status()
             before, primary = primary, (status.term, status.leader)
-            if question is None:
-                question = self._ask()
-            elif primary != before or since_boot_s() - question.tried_s > _ATTEMPT_S:
-                question.tried_s = since_boot_s()
-                self._driver.call(partial(self._put_question, question))
-            if question.over.wait(_LOOK_S):
-                if question.index is not None:
-                    return question.index
-                question = None
+            if request is None:
+                request = self._ask()
+            elif primary != before or since_boot_s() - request.tried_s > _ATTEMPT_S:
+                request.tried_s = since_boot_s()
+                self._driver.call(partial(self._send_request, request))
+            if request.over.wait(_POLL_S):
+                if request.index is not None:
+                    return request.index
+                request = None
                 time.sleep(_PAUSE_S)
         raise OperationalError(
             "could not get the commit position from a primary: a majority of nodes are unreachable",
@@ -90,12 +92,12 @@ class Barriers:
             retryable=True,
         )
 
-    def _may_come(self, timeout_s: float, waited_s: float) -> bool:
+    def _may_still_reply(self, timeout_s: float, waited_s: float) -> bool:
         """Return whether to wait for a late reply. A busy primary would never answer fresh requests in time."""
         is_led = self._driver.status().leader is not None
-        return timeout_s > 0 and waited_s < _BUSY_S and is_led and not interruption.is_asked_to_stop()
+        return timeout_s > 0 and waited_s < _BUSY_S and is_led and not interruption.is_cancel_requested()
 
-    def leads_for_sure(self) -> bool:
+    def has_leader_lease(self) -> bool:
         """Return whether this node holds the leader lease. It may not have applied earlier terms' commits yet."""
         left_s = self._lease_until_s - since_boot_s()
         if left_s <= 0 or self._lease_term != self._driver.status().term:
@@ -109,53 +111,53 @@ class Barriers:
         self._lease_until_s = -math.inf
         self._lease_term = -1
 
-    def _ask(self) -> _Question:
+    def _ask(self) -> _ReadRequest:
         """Return the next request to be sent, scheduling it if it is new."""
         with self._guard:
-            question, is_new = self._next, self._next is None
-            if question is None:
-                question = self._next = _Question()
+            request, is_new = self._next, self._next is None
+            if request is None:
+                request = self._next = _ReadRequest()
         if is_new and not self._driver.call(self._put):
-            question.over.set()
-        return question
+            request.over.set()
+        return request
 
     def _put(self, raft: Raft) -> None:
         with self._guard:
-            question, self._next = self._next, None
-        if question is not None:
-            question.asked_s = question.tried_s = since_boot_s()
-            self._put_question(question, raft)
+            request, self._next = self._next, None
+        if request is not None:
+            request.asked_s = request.tried_s = since_boot_s()
+            self._send_request(request, raft)
 
-    def _put_question(self, question: _Question, raft: Raft) -> None:
+    def _send_request(self, request: _ReadRequest, raft: Raft) -> None:
         with self._guard:
             self._context += 1
             context = self._context
-            self._asked[context] = question
+            self._asked[context] = request
         try:
             raft.read_index(context)
         except Refused:
             del self._asked[context]
-            question.over.set()
+            request.over.set()
 
     def answered(self, reads: Iterable[ReadState]) -> None:
         """Complete the requests that the leader has answered, and renew the lease."""
         for read in reads:
-            question = self._asked.pop(read.context, None)
-            if question is None:
+            request = self._asked.pop(read.context, None)
+            if request is None:
                 continue
             status = self._driver.status()
             if status.leads and self._lease_term >= 0:
                 self._lease_term = status.term
-                self._lease_until_s = question.asked_s + LEASE_S
-            question.index = read.index
-            question.over.set()
+                self._lease_until_s = request.asked_s + LEASE_S
+            request.index = read.index
+            request.over.set()
 
     def ticked(self, status: Status) -> None:
         """Expire lost requests, and allow leases again once this node has lost the leadership."""
         if not status.leads:
             self._lease_term = 0
         long_ago_s = since_boot_s() - 2 * _BUSY_S
-        for context in [one for one, question in self._asked.items() if question.asked_s < long_ago_s]:
+        for context in [one for one, request in self._asked.items() if request.asked_s < long_ago_s]:
             self._asked.pop(context).over.set()
 
     def ended(self) -> None:
@@ -164,5 +166,5 @@ class Barriers:
             left = [*self._asked.values(), *([self._next] if self._next else [])]
             self._asked.clear()
             self._next = None
-        for question in left:
-            question.over.set()
+        for request in left:
+            request.over.set()

@@ -40,9 +40,9 @@ from .replica import Replica
 _PIECE_BYTES = 1 << 20
 
 
-def found(path: Path, cluster: str, number: int, shards: int | None) -> None:
+def bootstrap_empty(path: Path, cluster: str, number: int, shards: int | None) -> None:
     """Create the files of a cluster's first node, with an empty database. Raises errors.Error."""
-    new = empty_beside(path)
+    new = create_staging_directory(path)
     CatalogStore(new).create(Catalog(uuid.uuid4().hex, 1, shards or DEFAULT_SHARDS))
     first = Snapshot(0, 0, Membership(frozenset({number})), b"")
     DiskLog.open(new / JOURNAL_NAME, cluster=cluster, server=number, first=first).close()
@@ -90,14 +90,14 @@ def send(replica: Replica) -> Iterator[bytes]:
 
 def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> None:
     """Replace a directory by the base backup that another node sends. Raises errors.Error."""
-    arriving = _Arriving(pieces)
-    new = empty_beside(path)
+    arriving = _ChunkReader(pieces)
+    new = create_staging_directory(path)
     try:
         head = json.loads(arriving.line())
         snapshot = Snapshot(
             head["index"], head["term"], decode_membership(bytes.fromhex(head["membership"])), b""
         )
-        _check_room(new, sum(size for _, size in head["files"]))
+        _check_disk_space(new, sum(size for _, size in head["files"]))
         for name, size in head["files"]:
             target = new / name
             if not target.resolve().is_relative_to(new.resolve()):
@@ -118,7 +118,7 @@ def fetch(path: Path, cluster: str, number: int, pieces: Iterable[bytes]) -> Non
     put_in_place(new, path)
 
 
-def forget_old(path: Path) -> bool:
+def remove_old_files(path: Path) -> bool:
     """Remove the files that `set_aside` retained, and return whether any were removed."""
     old = _old(path)
     if not old.exists():
@@ -129,7 +129,7 @@ def forget_old(path: Path) -> bool:
 
 def set_aside(path: Path) -> None:
     """Move a node's files aside before a base backup. They are retained until it arrives, if space allows."""
-    forget_old(path)
+    remove_old_files(path)
     path.rename(_old(path))
 
 
@@ -137,7 +137,7 @@ def _old(path: Path) -> Path:
     return path.with_name(f"{path.name}.old")
 
 
-def _check_room(new: Path, size_bytes: int) -> None:
+def _check_disk_space(new: Path, size_bytes: int) -> None:
     """Raise OperationalError (53100) before the transfer if there is not enough disk space."""
     free_bytes = shutil.disk_usage(new).free
     if free_bytes < size_bytes:
@@ -149,7 +149,7 @@ def _check_room(new: Path, size_bytes: int) -> None:
         )
 
 
-class _Arriving:
+class _ChunkReader:
     """This class reads a header line and then byte ranges from chunks of any size."""
 
     def __init__(self, pieces: Iterable[bytes]) -> None:
@@ -176,7 +176,7 @@ class _Arriving:
         return piece
 
 
-def empty_beside(path: Path) -> Path:
+def create_staging_directory(path: Path) -> Path:
     """Create an empty staging directory next to `path`, with the subdirectories of a database."""
     new = path.with_name(f"{path.name}.new")
     try:
@@ -190,7 +190,7 @@ def empty_beside(path: Path) -> Path:
 
 
 def put_in_place(new: Path, path: Path) -> None:
-    """Durably replace `path` by the directory from `empty_beside`. Raises OperationalError."""
+    """Durably replace `path` by the directory from `create_staging_directory`. Raises OperationalError."""
     old = _old(path)
     try:
         sync_directory(new / SHARDS_NAME)

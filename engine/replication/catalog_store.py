@@ -23,7 +23,7 @@ class ClusterCatalogStore(CatalogStore):
         super().__init__(directory)
         self.position = 0
         self._journal = journal
-        self._kept: Catalog | None = None
+        self._stored: Catalog | None = None
 
     def load(self) -> Catalog:
         """Load the catalog as `CatalogStore.load` does, and record its position."""
@@ -33,7 +33,7 @@ class ClusterCatalogStore(CatalogStore):
 
     def save(self, catalog: Catalog) -> None:
         """Commit a catalog to the Raft log and store it. Raises errors.Error, or NotPrimaryError on a replica."""
-        is_progress = self._kept is not None and _without_tasks(self._kept) == _without_tasks(catalog)
+        is_progress = self._stored is not None and _without_tasks(self._stored) == _without_tasks(catalog)
         record = Record(Kind.CATALOG, PROGRESS if is_progress else "", data=encode(catalog))
         index = self._journal.append(record)
         self._journal.wait(index)
@@ -53,7 +53,7 @@ class ClusterCatalogStore(CatalogStore):
     def keep(self, catalog: Catalog, index: int) -> None:
         """Store a catalog that was committed at `index`. Raises the same errors as `CatalogStore.save`."""
         super().save(replace(catalog, position=index))
-        self.position, self._kept = index, catalog
+        self.position, self._stored = index, catalog
 
 
 def _without_tasks(catalog: Catalog) -> Catalog:

@@ -10,7 +10,7 @@ import threading
 from concurrent.futures import Future, ThreadPoolExecutor, wait
 from typing import TYPE_CHECKING
 
-from ..admin.measurements.checksums import Moment
+from ..admin.measurements.checksums import ChecksumSnapshot
 from ..cache import BoundedCache
 from ..errors import Error, OperationalError
 from ..storage.checksum import Checksums
@@ -18,7 +18,7 @@ from ..storage.checksum import Checksums
 if TYPE_CHECKING:
     from ..gateway.gateway import Gateway
 
-KEPT = 8
+RETAINED_RUNS = 8
 """This many results are retained for late requests."""
 
 
@@ -29,8 +29,8 @@ class ChecksumRuns:
         self._gateway = gateway
         self._worker = ThreadPoolExecutor(1, "duckraft-checksums")
         self._lock = threading.Lock()
-        self._results: BoundedCache[str, Future[tuple[int, Checksums]]] = BoundedCache(KEPT)
-        self._moments: set[Moment] = set()
+        self._results: BoundedCache[str, Future[tuple[int, Checksums]]] = BoundedCache(RETAINED_RUNS)
+        self._snapshots: set[ChecksumSnapshot] = set()
 
     def begin(self, run: str, position: int) -> None:
         """Take a snapshot of the database, and compute its checksums in the background.
@@ -39,12 +39,12 @@ class ChecksumRuns:
         """
         result = self._result(run)
         try:
-            moment = Moment(self._gateway)
+            snapshot = ChecksumSnapshot(self._gateway)
         except Error as error:
             result.set_exception(error)
             return
-        self._moments.add(moment)
-        self._worker.submit(self._work, moment, position, result)
+        self._snapshots.add(snapshot)
+        self._worker.submit(self._work, snapshot, position, result)
 
     def result(self, run: str, timeout_s: float) -> tuple[int, Checksums]:
         """Return the position and the checksums of a run.
@@ -67,8 +67,8 @@ class ChecksumRuns:
 
     def close(self) -> None:
         """Cancel all runs. Call this before closing the database, once no new run can begin."""
-        for moment in list(self._moments):
-            moment.cancel()
+        for snapshot in list(self._snapshots):
+            snapshot.cancel()
         self._worker.shutdown()
 
     def _result(self, run: str) -> Future[tuple[int, Checksums]]:
@@ -77,11 +77,11 @@ class ChecksumRuns:
                 self._results[run] = Future()
             return self._results[run]
 
-    def _work(self, moment: Moment, position: int, result: Future[tuple[int, Checksums]]) -> None:
+    def _work(self, snapshot: ChecksumSnapshot, position: int, result: Future[tuple[int, Checksums]]) -> None:
         try:
-            with moment:
-                result.set_result((position, moment.checksums()))
+            with snapshot:
+                result.set_result((position, snapshot.checksums()))
         except Error as error:
             result.set_exception(error)
         finally:
-            self._moments.discard(moment)
+            self._snapshots.discard(snapshot)

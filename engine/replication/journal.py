@@ -5,7 +5,7 @@ can learn the outcome even after a failover. `take` hands all other committed re
 
 Each committed record is applied once, and never before those that it may depend on. If `wait` times out and the record
 commits after all, the replay applies it. `position` never decreases. See `raft` for consensus, `replay.py` for applying
-records, `barriers.py` for reads, `acknowledging.py` for replication modes, and `replica.py` for compaction.
+records, `barriers.py` for reads, `ack_policy.py` for replication modes, and `replica.py` for compaction.
 """
 
 from __future__ import annotations
@@ -25,10 +25,10 @@ from ..consensus.raft.state import Reason, Refused, Settings
 from ..errors import Error, InternalError, OperationalError
 from ..storage.log_clock import LogClock
 from ..tasks import Wake
-from .acknowledging import Acknowledging
+from .ack_policy import AckPolicy
 from .barriers import Barriers
 from .failures import BaseBackupNeededError, not_primary, not_yet_visible, too_few_acknowledged
-from .pacing import Pacing
+from .pacer import ReplayPacer
 from .records import PROGRESS, Change, Kind, Record, decode, encode, head_of, time_of
 from .ticket import Ticket
 
@@ -36,11 +36,11 @@ OUTCOME_S = 10.0
 """A session waits at most this long for the outcome of its commit."""
 _ELECTIONS = 4
 """Without a leader, a session waits this many election timeouts. An election takes one or two."""
-_ROOM_S = 0.005
+_BACKOFF_S = 0.005
 """An append pauses this long when too much data is uncommitted."""
-_UNDER_WAY_BYTES = 2 << 20
+_IN_FLIGHT_BYTES = 2 << 20
 """Loads pause above this many uncommitted bytes, so a commit waits for at most this plus one load record."""
-_LOOK_S = 0.002
+_POLL_S = 0.002
 """A commit polls for more replica acknowledgments at this interval."""
 _MOVING_S = 2.0
 """A reader waits this long for a replay that is progressing, since each retry would need a later index."""
@@ -67,8 +67,8 @@ class Journal:
         on_status: Callable[[Status], None] = lambda _: None,
         clock: LogClock | None = None,
     ) -> None:
-        self.acknowledging = Acknowledging()
-        self.pacing = Pacing()
+        self.ack_policy = AckPolicy()
+        self.pacing = ReplayPacer()
         self._on_status = on_status
         self.appending = threading.RLock()
         """This lock keeps the parts of a record adjacent, and also commits that are applied together.
@@ -87,7 +87,7 @@ class Journal:
         """This is notified when `position`, the status or the durable index changes."""
         self._work = threading.Condition(self._guard)
         """This is notified when there may be records to replay."""
-        self._is_stirred = False
+        self._is_woken = False
         """This makes `take` return even without records."""
         self._led_by: tuple[int, int | None] = (0, None)
         """This holds the term and leader of the last status."""
@@ -158,7 +158,7 @@ class Journal:
         with ExitStack() as held:
             if record.kind is Kind.OPERATIONS:
                 held.enter_context(self._loading)
-                self._wait_for_room(term)
+                self._throttle_load(term)
             held.enter_context(self.appending)
             if self._has_loose_parts:  # They would be mistaken for parts of this record.
                 self._append(next(encode(Record(Kind.ABORT))), term, lambda _: None)
@@ -171,24 +171,24 @@ class Journal:
             self._has_loose_parts = False
         return placed[0].index
 
-    def _wait_for_room(self, term: int) -> None:
+    def _throttle_load(self, term: int) -> None:
         """Wait until a load may continue or must stop. Other appends are not blocked."""
         while (
-            (self.driver.uncommitted_bytes() > _UNDER_WAY_BYTES or not self.may_load())
+            (self.driver.uncommitted_bytes() > _IN_FLIGHT_BYTES or not self.may_load())
             and self.is_open(term)
             and not self._is_closed
-            and not interruption.is_asked_to_stop()
+            and not interruption.is_cancel_requested()
         ):
-            time.sleep(_ROOM_S)
+            time.sleep(_BACKOFF_S)
 
-    def need_not_wait(self, index: int) -> None:
+    def mark_asynchronous(self, index: int) -> None:
         """Let a record be visible and acknowledged once it is locally durable. Call this before `wait`."""
         with self._guard:
             self._tickets[index].may_be_early = True
 
     def would_block(self, size_bytes: int) -> bool:
         """Return whether `append` might have to wait for earlier records to be committed."""
-        return self._loading.locked() or self.driver.uncommitted_bytes() + size_bytes > _UNDER_WAY_BYTES
+        return self._loading.locked() or self.driver.uncommitted_bytes() + size_bytes > _IN_FLIGHT_BYTES
 
     def when_decided(self, index: int, wake: Wake) -> None:
         """Call `wake` when a record's outcome is known, or at once for an asynchronous commit."""
@@ -201,7 +201,7 @@ class Journal:
     def may_apply(self, index: int) -> bool:
         """Return whether `wait` would succeed at once."""
         with self._guard:
-            return bool(self._tickets[index].committed) and self._is_behind_no_mark(index)
+            return bool(self._tickets[index].committed) and self._has_no_prior_mark(index)
 
     def wait(self, index: int) -> None:
         """Wait until a record is committed and all earlier MARKs have taken their snapshots, which must exclude it.
@@ -214,7 +214,7 @@ class Journal:
             if ticket.may_be_early:
 
                 def is_shown() -> bool:
-                    return self._durable >= index and self._is_behind_no_mark(index)
+                    return self._durable >= index and self._has_no_prior_mark(index)
 
                 self._progress.wait_for(lambda: ticket.told.is_set or is_shown(), OUTCOME_S)
                 if not ticket.told.is_set and is_shown():
@@ -238,10 +238,10 @@ class Journal:
         """Wait for the MARKs before a committed record. On timeout, leave it to the replay and return False."""
 
         def is_decided() -> bool:
-            return ticket.is_overtaken or self._is_closed or self._is_behind_no_mark(change.index)
+            return ticket.is_overtaken or self._is_closed or self._has_no_prior_mark(change.index)
 
         self._progress.wait_for(is_decided, OUTCOME_S)
-        if ticket.is_overtaken or not self._is_behind_no_mark(change.index):
+        if ticket.is_overtaken or not self._has_no_prior_mark(change.index):
             self._leave(change)
             return False
         return True
@@ -251,7 +251,7 @@ class Journal:
         status = self.driver.status()
         replicas = len(status.membership.voters) // 2
         is_alone = status.leads and not status.matches
-        return index <= self._delivered and (is_alone or self.acknowledging.is_met_by(replicas, modes))
+        return index <= self._delivered and (is_alone or self.ack_policy.is_met_by(replicas, modes))
 
     def acknowledge(self, index: int, modes: Collection[str] = ()) -> None:
         """Wait until as many replicas have the log up to `index` as these modes require.
@@ -260,16 +260,16 @@ class Journal:
         canceled. The commit stands, but need not wait for a replica whose disk hangs.
         """
         while (status := self.driver.status()).leads:
-            if self._is_closed or interruption.is_asked_to_stop():
+            if self._is_closed or interruption.is_cancel_requested():
                 break
-            if self.acknowledging.has_enough(index, status.matches, modes):
+            if self.ack_policy.has_enough(index, status.matches, modes):
                 break
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
 
-    def _is_behind_no_mark(self, index: int) -> bool:
+    def _has_no_prior_mark(self, index: int) -> bool:
         return all(mark > index for mark in self._marks)
 
-    def wait_for_early(self, index: int) -> None:
+    def wait_for_async_commits(self, index: int) -> None:
         """Wait until all asynchronous commits up to `index` are committed by Raft.
 
         Raises OperationalError on timeout, because unreplicated data must not reach a shard file.
@@ -336,23 +336,23 @@ class Journal:
     # For the replay
 
     def take(self, most: int, timeout_s: float) -> list[Change]:
-        """Return up to `most` records to replay, or none after a timeout or `stir`. Call `applied` for each."""
+        """Return up to `most` records to replay, or none after a timeout or `wake_replay`. Call `applied` for each."""
         with self._guard:
-            self._work.wait_for(lambda: self._is_stirred or self._may_replay(), timeout_s)
-            self._is_stirred = False
+            self._work.wait_for(lambda: self._is_woken or self._may_replay(), timeout_s)
+            self._is_woken = False
             taken: list[Change] = []
             while len(taken) < most and self._may_replay():
                 taken.append(self._todo.popleft())
             self._applying.update((change.index, change.begins_at) for change in taken)
             return taken
 
-    def stir(self) -> None:
+    def wake_replay(self) -> None:
         """Wake the replay thread from `take`, as a new leader or term also does."""
         with self._guard:
-            self._stir()
+            self._wake_replay()
 
-    def _stir(self) -> None:
-        self._is_stirred = True
+    def _wake_replay(self) -> None:
+        self._is_woken = True
         self.pacing.hurry()
         self._work.notify_all()
 
@@ -394,7 +394,7 @@ class Journal:
                     return False
             return True
 
-    def wait_defined(self, index: int, timeout_s: float) -> bool:
+    def wait_catalog(self, index: int, timeout_s: float) -> bool:
         """Wait until all catalog changes up to `index` are applied, and return whether they are. Rows may lag."""
         with self._progress:
             return self._progress.wait_for(
@@ -409,9 +409,9 @@ class Journal:
         """Return whether sessions may append in `term`."""
         return self._open_term == term
 
-    def leads_for_sure(self) -> bool:
+    def has_leader_lease(self) -> bool:
         """Return whether strong reads can skip the barrier: the lease is held and earlier terms are applied."""
-        return self.barriers.leads_for_sure() and self.is_open(self.driver.status().term)
+        return self.barriers.has_leader_lease() and self.is_open(self.driver.status().term)
 
     def open(self, term: int) -> bool:
         """Let sessions append in `term` if all earlier commits are applied, and return whether they may.
@@ -463,7 +463,7 @@ class Journal:
             except Refused as refused:
                 if refused.reason is not Reason.OVERLOADED:
                     raise not_primary(refused.reason.value) from None
-                time.sleep(_ROOM_S)
+                time.sleep(_BACKOFF_S)
             else:
                 return
 
@@ -514,7 +514,7 @@ class Journal:
             self._parts.append(entry)
             return
         if time_us := time_of(entry.data):
-            self.clock.pass_by(time_us)
+            self.clock.advance_to(time_us)
         begins_at = self._parts[0].index if self._parts else entry.index
         parts = tuple(part.data for part in self._parts)
         self._parts.clear()
@@ -553,7 +553,7 @@ class Journal:
         self._parts.clear()
         self._marks = {mark for mark in self._marks if mark < self._delivered}
         self._given_up_to = 0
-        self._stir()
+        self._wake_replay()
         for ticket in self._tickets.values():
             if ticket.term < term and not ticket.told.is_set:
                 self._has_diverged = self._has_diverged or ticket.is_early
@@ -583,7 +583,7 @@ class Journal:
                 self._give_up(min(self._tickets))  # The quorum is lost indefinitely.
             if self._led_by != (status.term, status.leader):
                 self._led_by = status.term, status.leader
-                self._stir()
+                self._wake_replay()
             self._progress.notify_all()
         self._on_status(status)
 
@@ -594,5 +594,5 @@ class Journal:
             for ticket in self._tickets.values():
                 ticket.told.set()
             self._progress.notify_all()
-            self._stir()
+            self._wake_replay()
         self.barriers.ended()

@@ -4,7 +4,7 @@ A batch of commits becomes one DuckDB transaction per shard, and all become visi
 reader therefore never sees part of a transaction, or a commit without its predecessors.
 
 Each record is applied once, even after a crash, because each shard file records its position. `journal.py` decides
-which records are due, and `following.py` applies catalogs.
+which records are due, and `catalog_replay.py` applies catalogs.
 """
 
 from __future__ import annotations
@@ -33,17 +33,17 @@ from ..transactions.keyed_writes import KeyedWrites
 from ..transactions.store import ShardStore
 from .failures import BaseBackupNeededError
 from .journal import Journal
-from .pacing import TOGETHER
+from .pacer import MAX_BATCH_RECORDS
 from .records import Change, Kind, Record, unreadable
 from .shard_log import ClusterLog
 
-_AGAIN_S = 0.02
-_ROOM_S = 0.2
+_CONFLICT_RETRY_S = 0.02
+_RESOURCE_RETRY_S = 0.2
 """Replay retries at this interval while disk space or memory is short."""
 _DISK_FULL = "53100"
 _MOST_RESTARTS = 3
 """Replay gives up on a record that has crashed DuckDB this many times."""
-_PATIENCE_S = 30.0
+_CONFLICT_TIMEOUT_S = 30.0
 """Replay retries this long on conflicts with transactions that have not yet noticed the failover."""
 
 _DDL_VERBS = ("ALTER", "CREATE", "DROP")
@@ -89,7 +89,7 @@ class Replay:
 
     def run(self, timeout_s: float) -> Sequence[Change]:
         """Wait up to `timeout_s` for records, apply them and return them. Raises errors.Error."""
-        changes = self._journal.take(TOGETHER, timeout_s)
+        changes = self._journal.take(MAX_BATCH_RECORDS, timeout_s)
         began_s = time.monotonic()
         commits: list[Change] = []
         for change in changes:
@@ -97,7 +97,7 @@ class Replay:
             if records[-1].kind is Kind.CATALOG:
                 self._commit(commits)
                 commits = []
-                self._put_in_force(_catalog_in(records[-1]), change.index)
+                self._apply_catalog(_catalog_in(records[-1]), change.index)
                 self._journal.applied(change.index)
             elif records[-1].kind is Kind.MARK:
                 self._commit(commits)
@@ -116,12 +116,12 @@ class Replay:
         for connection in self._connections.values():
             connection.close()
 
-    def _put_in_force(self, catalog: Catalog, index: int) -> None:
+    def _apply_catalog(self, catalog: Catalog, index: int) -> None:
         while True:
             try:
                 self._follow(catalog, index)
             except Error as error:
-                if not self._was_restarted() and not self._finds_room_after(error):
+                if not self._was_restarted() and not self._wait_for_resources(error):
                     raise
             else:
                 return
@@ -135,7 +135,7 @@ class Replay:
         self._connections.clear()
         return True
 
-    def _finds_room_after(self, error: Error) -> bool:
+    def _wait_for_resources(self, error: Error) -> bool:
         """Pause after an out-of-disk or out-of-memory error, and return whether to retry."""
         stores = list(self._gateway.transactions.stores.values())
         is_usable = all(store.failure is None for store in stores)
@@ -150,7 +150,7 @@ class Replay:
                 error.message.splitlines()[0],
             )
         self._make_way()  # Another node may be the primary by now.
-        return not self._closing.wait(_ROOM_S)
+        return not self._closing.wait(_RESOURCE_RETRY_S)
 
     def _commit(self, changes: Sequence[Change]) -> None:
         """Apply commits as a batch, or one by one if that fails."""
@@ -162,17 +162,17 @@ class Replay:
             # DuckDB cannot combine everything in one transaction, such as indexing a column that was just updated. A
             # conflict may also affect only some of the commits.
             for change in changes:
-                self._insist(change)
+                self._apply_with_retries(change)
         for change in changes:
             self._journal.applied(change.index)
 
-    def _insist(self, change: Change) -> None:
+    def _apply_with_retries(self, change: Change) -> None:
         """Apply one commit, retrying transient failures.
 
         Raises BaseBackupNeededError, or LogDamagedError if this version cannot read the record, which a base backup
         would not fix.
         """
-        ends_at, restarts, has_rewritten = time.monotonic() + _PATIENCE_S, 0, False
+        ends_at, restarts, has_rewritten = time.monotonic() + _CONFLICT_TIMEOUT_S, 0, False
         while True:
             try:
                 self._apply([change])
@@ -181,8 +181,8 @@ class Replay:
             except Error as error:
                 was_restarted = self._was_restarted()
                 restarts += was_restarted and error is self._gateway.transactions.supervisor.last_cause
-                if (was_restarted and restarts < _MOST_RESTARTS) or self._finds_room_after(error):
-                    ends_at = time.monotonic() + _PATIENCE_S
+                if (was_restarted and restarts < _MOST_RESTARTS) or self._wait_for_resources(error):
+                    ends_at = time.monotonic() + _CONFLICT_TIMEOUT_S
                     continue
                 if is_about_rows(error) and not has_rewritten and self._rewrite_for(change, error):
                     has_rewritten = True
@@ -193,7 +193,7 @@ class Replay:
                         hint="The node copies a base backup from another node when it restarts.",
                     ) from error
                 self._make_way()
-                time.sleep(_AGAIN_S)
+                time.sleep(_CONFLICT_RETRY_S)
             else:
                 return
 
@@ -210,8 +210,8 @@ class Replay:
     def _apply(self, changes: Sequence[Change]) -> None:
         self._was_restarted()
         self._gateway.transactions.show()  # This node may have been the primary until now.
-        while refusing := self._gateway.transactions.memory.insist(partial(self._try, changes)):
-            with self._gateway.asking() as connection:
+        while refusing := self._gateway.transactions.memory.run_with_reserve(partial(self._try, changes)):
+            with self._gateway.internal_connection() as connection:
                 for index in refusing:
                     duck.execute(connection, f"DROP INDEX {index.qualified}")
                     warn(index)
@@ -265,7 +265,7 @@ class Replay:
         connection = self._connections.get(store.number)
         if connection is None:
             connection = self._connections[store.number] = duck.cursor(self._gateway.instance)
-            settings.settle(connection)
+            settings.apply_baseline(connection)
             shard.use(connection, store.number)
         keyed = KeyedWrites(store.key_maps, connection)
         keyed.begin()

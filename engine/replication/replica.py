@@ -19,20 +19,20 @@ from functools import partial
 from pathlib import Path
 
 from ..catalog.model import Catalog
-from ..commands.ddl.recovery import attach_shards, settle_definitions, settle_tables, show_all
+from ..commands.ddl.recovery import attach_shards, create_gateway_objects, settle_definitions, settle_tables
 from ..commands.ddl.shard_changes import redo
 from ..consensus.raft.driver import Status
 from ..errors import Error, LockTimeoutError, QueryCanceledError, as_error
 from ..executor.queries.replica_snapshots import MarkedSnapshots
+from ..gateway.catalog_sync import sync_with_catalog
 from ..gateway.gateway import Gateway
-from ..gateway.showing import show_change
 from ..restart import restart
 from ..storage.directory import DataDirectory
 from ..threads import start_thread
+from .catalog_replay import apply_catalog, hide_callable
 from .catalog_store import ClusterCatalogStore
 from .checksum_runs import ChecksumRuns
 from .failures import BaseBackupNeededError
-from .following import follow, hide_callable
 from .journal import Journal
 from .records import Record
 from .recovery import recover_shards
@@ -88,7 +88,7 @@ class Replica:
         self._store = store
         self._on_role = on_role
         self._on_failure = on_failure
-        self._noted: Catalog | None = None
+        self._pending_catalog: Catalog | None = None
         """This catalog has pending DDL, which the primary has logged but some shards may still lack."""
         self.is_unfit = False
         """The node sets this if, for reasons outside the database, another node should be the primary."""
@@ -142,13 +142,13 @@ class Replica:
     def start(self) -> None:
         """Start the journal, and the replay and compaction threads."""
         self.journal.start()
-        for work, name in ((self._run, "duckraft-replica"), (self._keep_log_short, "duckraft-compaction")):
+        for work, name in ((self._run, "duckraft-replica"), (self._run_compaction, "duckraft-compaction")):
             self._threads.append(start_thread(work, name=name, daemon=True))
 
     def close(self) -> None:
         """Stop replicating. The database stays readable until the caller closes it."""
         self._closing.set()
-        self.journal.stir()
+        self.journal.wake_replay()
         for thread in self._threads:
             thread.join()
         self.checksums.close()
@@ -158,7 +158,7 @@ class Replica:
     def give_up(self, why: str) -> None:
         """Fail the replica, so that its files are replaced by a base backup."""
         self._given_up = why
-        self.journal.stir()
+        self.journal.wake_replay()
 
     def _recover(self, directory: DataDirectory) -> None:
         """Restore what this node showed before DuckDB failed. The supervisor's thread calls it."""
@@ -166,12 +166,12 @@ class Replica:
         recover_shards(gateway, directory, self.journal)
         if not self.ready.is_set():
             return
-        if self.is_primary and not self._is_wrong(self.journal.driver.status()):
+        if self.is_primary and not self._needs_role_change(self.journal.driver.status()):
             settle_tables(gateway)
-            show_all(gateway, lambda: redo(gateway))
+            create_gateway_objects(gateway, lambda: redo(gateway))
             settle_definitions(gateway)
         else:  # The shards may have DDL whose catalog is still to come, and will show its tables.
-            show_all(gateway, is_changing=self._noted is not None)
+            create_gateway_objects(gateway, is_changing=self._pending_catalog is not None)
 
     # The replica's own threads run the methods below.
 
@@ -198,12 +198,12 @@ class Replica:
 
     def _step(self) -> None:
         """Replay the records that are due, and adopt the node's current role. Raises errors.Error."""
-        is_settled = self.ready.is_set() and not self._is_wrong(self.journal.driver.status())
+        is_settled = self.ready.is_set() and not self._needs_role_change(self.journal.driver.status())
         replayed = self._replay.run(_REST_S if is_settled else _WAIT_S)
         status, supervisor = self.journal.driver.status(), self.gateway.transactions.supervisor
         if status.failure is not None:
             raise self.journal.failure()
-        self._hesitate()
+        self._delay_candidacy()
         if supervisor.failure is not None:
             raise supervisor.failure
         generation = supervisor.generation
@@ -215,10 +215,10 @@ class Replica:
             if not self.ready.is_set():
                 with self.gateway.write_lock:  # A restart must know whether there is anything to show.
                     self._show_if_caught_up(status)
-            elif self._is_wrong(status):
+            elif self._needs_role_change(status):
                 self._change_role(status)
             elif not status.leads:
-                self.journal.pacing.rest_after(replayed, self._replay.took_s)
+                self.journal.pacing.pause_after(replayed, self._replay.took_s)
         except Error:
             if supervisor.generation == generation:
                 raise
@@ -230,10 +230,10 @@ class Replica:
         if self.journal.position < newest:
             return
         if self.gateway.catalog.pending is None:
-            show_all(self.gateway)
+            create_gateway_objects(self.gateway)
         elif status.leads and self.journal.open(status.term):
             try:
-                show_all(self.gateway, lambda: redo(self.gateway))
+                create_gateway_objects(self.gateway, lambda: redo(self.gateway))
             except Error as error:
                 self._check_is_deposed(error)
                 hide_callable(self.gateway)  # Another primary may change the catalog first.
@@ -248,10 +248,12 @@ class Replica:
             return
         if catalog.pending is not None and self.ready.is_set():
             self._store.keep(catalog, index)
-            self._noted = catalog
+            self._pending_catalog = catalog
             return
-        follow(self.gateway, catalog, lambda: self._store.keep(catalog, index), is_shown=self.ready.is_set())
-        self._noted = None
+        apply_catalog(
+            self.gateway, catalog, lambda: self._store.keep(catalog, index), is_shown=self.ready.is_set()
+        )
+        self._pending_catalog = None
 
     def _mark(self, record: Record, index: int) -> None:
         """Take a snapshot at a MARK, for another node's query or to compare replicas."""
@@ -260,18 +262,18 @@ class Replica:
         else:
             self.checksums.begin(record.transaction, index)
 
-    def _hesitate(self) -> None:
+    def _delay_candidacy(self) -> None:
         """Delay this node's candidacy while it is lagging or unfit, so that a better node tends to be elected."""
         is_behind = not self.ready.is_set() or self.journal.backlog > BEHIND_ENTRIES
         self.journal.driver.hesitate(is_behind or self.is_unfit)
 
-    def _is_wrong(self, status: Status) -> bool:
+    def _needs_role_change(self, status: Status) -> bool:
         """Return whether the node must change its role, or take over again as the primary."""
         return self.is_primary != status.leads or (self.is_primary and not self.journal.is_open(status.term))
 
     def _change_role(self, status: Status) -> None:
         self._step_down()
-        if status.leads and self._has_locks(status.term) and self.journal.open(status.term):
+        if status.leads and self._restore_locks(status.term) and self.journal.open(status.term):
             try:
                 self._take_over()
             except Error as error:
@@ -281,11 +283,11 @@ class Replica:
             self.is_primary = True
             self._on_role(True)
 
-    def _has_locks(self, term: int) -> bool:
+    def _restore_locks(self, term: int) -> bool:
         """Abort stale writers and relock prepared transactions before writes resume. Return whether that is done."""
         if not self.journal.has_all_before(term):
             return False
-        self._end_changes()  # They may have locked and read rows before the replay caught up.
+        self._abort_writes()  # They may have locked and read rows before the replay caught up.
         if any(one.may_still_log for one in list(self.gateway.transactions.active.values())):
             return False  # It must find the log closed: its locks and its earlier records are void.
         if self.gateway.catalog.prepares and self.gateway.catalog.standby is None:
@@ -306,25 +308,25 @@ class Replica:
         """Finish or roll back the previous primary's interrupted work. Raises errors.Error."""
         gateway = self.gateway
         with gateway.write_lock:
-            if self._noted is not None:
-                self._finish(self._noted)
-                self._noted = None
+            if self._pending_catalog is not None:
+                self._finish(self._pending_catalog)
+                self._pending_catalog = None
             settle_tables(gateway)
             for sequence in gateway.catalog.sequences:
-                gateway.sequences.pass_block(sequence)
+                gateway.sequences.skip_block(sequence)
             settle_definitions(gateway)
 
-    def _finish(self, noted: Catalog) -> None:
+    def _finish(self, pending: Catalog) -> None:
         """Complete and publish the previous primary's pending DDL. Raises errors.Error, leaving it unpublished."""
         gateway, before = self.gateway, self.gateway.catalog
-        gateway.shard_files.follow(noted)
-        gateway.catalogs.adopt(noted)
+        gateway.shard_files.follow(pending)
+        gateway.catalogs.adopt(pending)
         try:
             redo(gateway)
         except Error:
             gateway.catalogs.adopt(before)
             raise
-        show_change(gateway, before)
+        sync_with_catalog(gateway, before)
 
     def _step_down(self) -> None:
         """Demote the node and abort its write transactions."""
@@ -332,26 +334,26 @@ class Replica:
             return
         self.is_primary = False
         self.gateway.transactions.watches.end()
-        self._end_changes()
+        self._abort_writes()
         self.gateway.transactions.holds.forget()
         self.gateway.transactions.prepared.forget()
         self._on_role(False)
 
     def _make_way(self) -> None:
         """Abort transactions that block the replay, stepping down first if the failover has not been handled."""
-        if self._is_wrong(self.journal.driver.status()):
+        if self._needs_role_change(self.journal.driver.status()):
             self._step_down()
         if not self.is_primary:
-            self._end_changes()
+            self._abort_writes()
 
-    def _end_changes(self) -> None:
+    def _abort_writes(self) -> None:
         for session in self.gateway.sessions.members():
             transaction = session.transaction
-            if transaction is not None and self.gateway.transactions.binds(transaction):
+            if transaction is not None and self.gateway.transactions.is_tied_to_node(transaction):
                 session.end_transaction(_primary_lost())
             session.lose_locks()
 
-    def _keep_log_short(self) -> None:
+    def _run_compaction(self) -> None:
         """Checkpoint the shards and compact the log whenever it grows large. This runs in its own thread."""
         journal = self.journal
         most = min(COMPACT_BYTES, journal.settings.trailing_bytes_max)

@@ -36,8 +36,8 @@ class ClusterLog:
     def append_commit(self, transaction: str, operations: Mapping[int, bytes], modes: Collection[str]) -> int:
         """Append a COMMIT record and return its index, as `Wal.append_commit` does."""
         index = self.journal.append(Record(Kind.COMMIT, transaction, operations))
-        if self.journal.acknowledging.is_asynchronous(modes):
-            self.journal.need_not_wait(index)
+        if self.journal.ack_policy.is_asynchronous(modes):
+            self.journal.mark_asynchronous(index)
         for number, encoded in operations.items():
             self.shards[number].note(index, len(encoded))
         return index
@@ -108,7 +108,7 @@ class ShardPart:
 
     def prepare_checkpoint(self) -> None:
         """Wait for asynchronous commits and check disk space, as `CommitLog.prepare_checkpoint` requires."""
-        self._journal.wait_for_early(self.last_sequence)
+        self._journal.wait_for_async_commits(self.last_sequence)
         check_checkpoint_space(self._directory, self.size_bytes + _REWRITTEN_BYTES)
         self._checkpointing = self._journal.needed_from() - 1, self.size_bytes
 

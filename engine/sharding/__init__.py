@@ -23,7 +23,7 @@ from . import values
 from .consistent import ConsistentHashStrategy
 from .directory import DirectoryStrategy
 from .hash import HashStrategy
-from .key_types import CANNOT_TELL
+from .key_types import UNDECIDED
 from .keys import coerce
 from .range import RangeStrategy
 from .reference import ReferenceStrategy
@@ -31,7 +31,7 @@ from .spread import SpreadStrategy
 from .strategy import Interval, KeyColumn, OneOf, Predicate, Predicates, Strategy, Value
 
 __all__ = [
-    "CANNOT_TELL",
+    "UNDECIDED",
     "ConsistentHashStrategy",
     "DirectoryStrategy",
     "HashStrategy",

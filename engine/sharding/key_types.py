@@ -4,7 +4,7 @@ A value's *canonical form* is a Python object that compares and sorts as the val
 timestamps and intervals, a Decimal for decimals, and UTF-8 bytes for text. Strategies use only canonical forms, so they
 are independent of types.
 
-`hash_sql` and `hash` agree for every value, including extremes and NULL. `coerce` never guesses: it returns CANNOT_TELL
+`hash_sql` and `hash` agree for every value, including extremes and NULL. `coerce` never guesses: it returns UNDECIDED
 unless a literal's meaning in DuckDB's comparison with the column is certain. Temporal types are in `temporal_types.py`,
 and `keys.py` maps type names to these classes.
 """
@@ -25,12 +25,12 @@ from .values import sql_literal
 
 
 class _Unknown(Enum):
-    """This is the type of `CANNOT_TELL`."""
+    """This is the type of `UNDECIDED`."""
 
-    CANNOT_TELL = "cannot tell"
+    UNDECIDED = "cannot tell"
 
 
-CANNOT_TELL: Final = _Unknown.CANNOT_TELL
+UNDECIDED: Final = _Unknown.UNDECIDED
 """`coerce` returns this if a value's meaning for the column is uncertain, so the predicate must not prune."""
 
 
@@ -76,7 +76,7 @@ class KeyType:
         return f"CAST({sql_literal(value)} AS {self.name})"
 
     def coerce(self, value: Value) -> Value:
-        """Return the value of this type that DuckDB considers equal to a literal or parameter, or CANNOT_TELL."""
+        """Return the value of this type that DuckDB considers equal to a literal or parameter, or UNDECIDED."""
         raise NotImplementedError
 
     def mismatch(self, value: Value) -> DataError:
@@ -109,18 +109,18 @@ class IntegerType(KeyType):
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, bool):
-            return value if self.name == "BOOLEAN" else CANNOT_TELL
+            return value if self.name == "BOOLEAN" else UNDECIDED
         if self.name == "BOOLEAN":
-            return CANNOT_TELL
+            return UNDECIDED
         if isinstance(value, Decimal) and value.is_finite() and value.adjusted() < 39 and value == int(value):
             value = int(value)
         if isinstance(value, int):
-            return value if -(1 << 127) <= value < 1 << 128 else CANNOT_TELL
+            return value if -(1 << 127) <= value < 1 << 128 else UNDECIDED
         if isinstance(value, float) and abs(value) < self._EXACT_IN_FLOAT and value.is_integer():
             return int(value)
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return int(value)
-        return CANNOT_TELL
+        return UNDECIDED
 
 
 class DecimalType(KeyType):
@@ -164,9 +164,9 @@ class DecimalType(KeyType):
         if isinstance(value, float):
             return self._coerce_float(value)
         if isinstance(value, bool) or not isinstance(value, (int, Decimal)):
-            return CANNOT_TELL
+            return UNDECIDED
         exact = Decimal(value)
-        return exact if exact.is_finite() and self._fits(exact) else CANNOT_TELL
+        return exact if exact.is_finite() and self._fits(exact) else UNDECIDED
 
     def _fits(self, value: Decimal) -> bool:
         """Return whether `value` fits this width and scale without rounding."""
@@ -180,9 +180,9 @@ class DecimalType(KeyType):
     def _coerce_float(self, value: float) -> Value:
         """Coerce a float, to whose type DuckDB casts the column. A FLOAT distinguishes only 6 decimal digits."""
         if self.width > 6 or value - value != 0.0:
-            return CANNOT_TELL
+            return UNDECIDED
         exact = Decimal(repr(value))
-        return exact if self._fits(exact) else CANNOT_TELL
+        return exact if self._fits(exact) else UNDECIDED
 
 
 class FloatType(KeyType):
@@ -216,22 +216,20 @@ class FloatType(KeyType):
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, bool) or not isinstance(value, (int, float, Decimal)):
-            return CANNOT_TELL
+            return UNDECIDED
         try:
             double = float(value)
         except OverflowError:
-            return CANNOT_TELL
+            return UNDECIDED
         if isinstance(value, Decimal) and self.name == "DOUBLE":
             # Such a literal becomes the nearest double in DuckDB too: both sides of its division are exact.
             _, digits, exponent = value.as_tuple()
             return (
-                double
-                if value.is_finite() and len(digits) <= 15 and -22 <= int(exponent) <= 0
-                else CANNOT_TELL
+                double if value.is_finite() and len(digits) <= 15 and -22 <= int(exponent) <= 0 else UNDECIDED
             )
         if double != double:
-            return CANNOT_TELL if isinstance(value, Decimal) else double
-        return double if double == value and self._is_exact(double) else CANNOT_TELL
+            return UNDECIDED if isinstance(value, Decimal) else double
+        return double if double == value and self._is_exact(double) else UNDECIDED
 
     def _is_exact(self, value: float) -> bool:
         if self.name == "DOUBLE":
@@ -274,11 +272,11 @@ class TextType(KeyType):
 
     def coerce(self, value: Value) -> Value:
         if not isinstance(value, str) or (self.name == "BIT" and not re.fullmatch("[01]+", value)):
-            return CANNOT_TELL
+            return UNDECIDED
         try:
             value.encode()
         except UnicodeEncodeError:
-            return CANNOT_TELL
+            return UNDECIDED
         return value
 
 
@@ -299,7 +297,7 @@ class BlobType(KeyType):
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and value.isascii() and "\\" not in value:
             return value.encode()
-        return bytes(value) if isinstance(value, (bytes, bytearray, memoryview)) else CANNOT_TELL
+        return bytes(value) if isinstance(value, (bytes, bytearray, memoryview)) else UNDECIDED
 
 
 class UuidType(KeyType):
@@ -325,4 +323,4 @@ class UuidType(KeyType):
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return UUID(value)
-        return value if isinstance(value, UUID) else CANNOT_TELL
+        return value if isinstance(value, UUID) else UNDECIDED

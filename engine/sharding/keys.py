@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 
 from ..errors import NotSupportedError, ProgrammingError
-from .key_types import CANNOT_TELL, BlobType, DecimalType, FloatType, IntegerType, KeyType, TextType, UuidType
+from .key_types import UNDECIDED, BlobType, DecimalType, FloatType, IntegerType, KeyType, TextType, UuidType
 from .strategy import KeyColumn, Value
 from .temporal_types import TEMPORAL_TYPES
 
@@ -70,7 +70,7 @@ def _type_of(column: KeyColumn) -> KeyType:
 
 
 def coerce(value: Value, duckdb_type: str) -> Value:
-    """Return the value of this type that DuckDB considers equal to `value`, or CANNOT_TELL.
+    """Return the value of this type that DuckDB considers equal to `value`, or UNDECIDED.
 
     `value` is the Python value of a bare literal or a bound parameter. For a literal under a CAST, coerce to the CAST's
     type first, and then to the column's. The result is valid for =, IN, <, <=, > and >= alike. NULL stays None. This
@@ -79,4 +79,4 @@ def coerce(value: Value, duckdb_type: str) -> Value:
     key_type = find_key_type(duckdb_type)
     if value is None:
         return None
-    return CANNOT_TELL if key_type is None else key_type.coerce(value)
+    return UNDECIDED if key_type is None else key_type.coerce(value)

@@ -12,10 +12,10 @@ from itertools import product
 from typing import Any
 
 from ..lazy import dataclass
-from .key_types import CANNOT_TELL, KeyType
+from .key_types import UNDECIDED, KeyType
 from .strategy import Interval, KeyColumn, OneOf, Predicate, Predicates
 
-MAX_COUNTED = 64
+MAX_ENUMERATED = 64
 """A range of at most this many values is enumerated."""
 
 MAX_KEYS = 1024
@@ -61,7 +61,7 @@ def restrict(key_type: KeyType, predicates: Sequence[Predicate]) -> Restriction:
             found = _with_values(found, key_type, predicate)
         else:
             found = _with_bounds(found, key_type, predicate)
-    return _settled(found, key_type)
+    return _simplified(found, key_type)
 
 
 def restrict_key(
@@ -91,7 +91,7 @@ def _with_values(found: Restriction, key_type: KeyType, predicate: OneOf) -> Res
     values: set[Any] = set()
     for value in predicate.values:
         coerced = None if value is None else key_type.coerce(value)
-        if coerced is CANNOT_TELL:
+        if coerced is UNDECIDED:
             return found
         values.add(None if coerced is None else key_type.canonical(coerced))
     both = frozenset(values if found.values is None else found.values & values)
@@ -122,13 +122,13 @@ def _with_bounds(found: Restriction, key_type: KeyType, predicate: Interval) -> 
 def _bound(key_type: KeyType, value: Any, inclusive: bool) -> tuple[Any, bool]:
     """Return the canonical form of a bound, or None for no bound, and whether it is inclusive."""
     coerced = None if value is None else key_type.coerce(value)
-    if coerced is None or coerced is CANNOT_TELL:
+    if coerced is None or coerced is UNDECIDED:
         return None, True
     canonical = key_type.canonical(coerced)
     return canonical, inclusive or key_type.is_shared(canonical)
 
 
-def _settled(found: Restriction, key_type: KeyType) -> Restriction:
+def _simplified(found: Restriction, key_type: KeyType) -> Restriction:
     """Simplify a restriction: filter its values by its bounds, and enumerate a small or empty range."""
     if found.values is not None:
         if found.lower is None and found.upper is None and found.nullable:
@@ -139,7 +139,7 @@ def _settled(found: Restriction, key_type: KeyType) -> Restriction:
     if key_type.discrete:
         first = found.lower + (not found.lower_inclusive)
         last = found.upper - (not found.upper_inclusive)
-        if last - first < MAX_COUNTED:
+        if last - first < MAX_ENUMERATED:
             return Restriction(frozenset(range(first, last + 1)))
     elif not (found.lower < found.upper or found.admits(found.lower)):
         return Restriction(frozenset())

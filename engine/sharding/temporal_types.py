@@ -16,7 +16,7 @@ from datetime import UTC, date, datetime, time, timedelta, timezone
 
 from ..errors import DataError
 from . import stable_hash
-from .key_types import CANNOT_TELL, KeyType
+from .key_types import UNDECIDED, KeyType
 from .strategy import Value
 from .values import MICROSECOND, sql_literal
 
@@ -81,16 +81,16 @@ class DateType(_Calendar):
 
     def hash_sql(self, column: str) -> str:
         below = f"system.main.least({column}, DATE '9998-12-31')"
-        held = f"system.main.greatest({below}, DATE '0002-01-01') - DATE '1970-01-01'"
-        return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {held} END")
+        clamped = f"system.main.greatest({below}, DATE '0002-01-01') - DATE '1970-01-01'"
+        return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {clamped} END")
 
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return _parsed(date, value)
         if isinstance(value, datetime):
             midnight = value.tzinfo is None and value == datetime(value.year, value.month, value.day)
-            return value.date() if midnight else CANNOT_TELL
-        return value if isinstance(value, date) else CANNOT_TELL
+            return value.date() if midnight else UNDECIDED
+        return value if isinstance(value, date) else UNDECIDED
 
 
 class TimestampType(_Calendar):
@@ -131,8 +131,8 @@ class TimestampType(_Calendar):
     def hash_sql(self, column: str) -> str:
         maker = f"system.main.make_timestamp{'tz' if self.zoned else ''}"
         ends = f"{maker}({self.last})), {maker}({self.first})"
-        held = f"system.main.epoch_us(system.main.greatest(system.main.least({self.comparable_sql(column)}, {ends}))"
-        return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {held} END")
+        clamped = f"system.main.epoch_us(system.main.greatest(system.main.least({self.comparable_sql(column)}, {ends}))"
+        return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {clamped} END")
 
     def literal(self, value: Value) -> str:
         if _Calendar.is_shared(self, self.canonical(value)):
@@ -142,14 +142,14 @@ class TimestampType(_Calendar):
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str):
             if not (self._ZONED_TEXT if self.zoned else self._TEXT).fullmatch(value):
-                return CANNOT_TELL
+                return UNDECIDED
             value = _parsed(datetime, value)
         elif isinstance(value, date) and not isinstance(value, datetime):
             value = datetime(value.year, value.month, value.day)
         if not isinstance(value, datetime) or (value.tzinfo is not None) != self.zoned:
-            return CANNOT_TELL
+            return UNDECIDED
         # A string is rounded to the column's precision, so a finer value could equal a neighboring one.
-        return value if value.microsecond % self.step_us == 0 else CANNOT_TELL
+        return value if value.microsecond % self.step_us == 0 else UNDECIDED
 
 
 class TimeType(KeyType):
@@ -186,7 +186,7 @@ class TimeType(KeyType):
     def coerce(self, value: Value) -> Value:
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return _parsed(time, value)
-        return value if isinstance(value, time) and value.tzinfo is None else CANNOT_TELL
+        return value if isinstance(value, time) and value.tzinfo is None else UNDECIDED
 
 
 class ZonedTimeType(KeyType):
@@ -226,7 +226,7 @@ class ZonedTimeType(KeyType):
         return str(self.canonical(value))
 
     def coerce(self, value: Value) -> Value:
-        return value if isinstance(value, time) and value.tzinfo is not None else CANNOT_TELL
+        return value if isinstance(value, time) and value.tzinfo is not None else UNDECIDED
 
 
 class IntervalType(KeyType):
@@ -260,7 +260,7 @@ class IntervalType(KeyType):
         return f"{self.canonical(value)}::HUGEINT"
 
     def coerce(self, value: Value) -> Value:
-        return value if isinstance(value, timedelta) else CANNOT_TELL
+        return value if isinstance(value, timedelta) else UNDECIDED
 
 
 def _since_midnight_us(value: time) -> int:
@@ -274,11 +274,11 @@ def _time_of(since_midnight_us: int, zone: timezone | None) -> time:
 
 
 def _parsed(kind: type[date] | type[time], text: str) -> Value:
-    """Parse ISO 8601 text as a `kind`, or return CANNOT_TELL if it is invalid."""
+    """Parse ISO 8601 text as a `kind`, or return UNDECIDED if it is invalid."""
     try:
         return kind.fromisoformat(text)
     except ValueError:
-        return CANNOT_TELL
+        return UNDECIDED
 
 
 TEMPORAL_TYPES: dict[str, type[KeyType]] = {

@@ -13,12 +13,12 @@ import pyarrow.compute
 from ..types import Column
 
 _DAY = r"[1-9]\d{3}-\d\d-\d\d"
-_MOMENT = rf"{_DAY}[ T]\d\d:\d\d:\d\d(\.\d{{1,6}})?"
+_TIMESTAMP = rf"{_DAY}[ T]\d\d:\d\d:\d\d(\.\d{{1,6}})?"
 _CERTAIN = {
     "DOUBLE": r"-?\d{1,20}(\.\d{1,20})?",
     "DATE": _DAY,
-    "TIMESTAMP": _MOMENT,
-    "TIMESTAMP WITH TIME ZONE": rf"{_MOMENT}(Z|[-+](0\d|1[0-4])(:[0-5]\d)?)",
+    "TIMESTAMP": _TIMESTAMP,
+    "TIMESTAMP WITH TIME ZONE": rf"{_TIMESTAMP}(Z|[-+](0\d|1[0-4])(:[0-5]\d)?)",
     "BOOLEAN": "t|f|true|false",
 }
 """Strings that match these patterns mean the same to Arrow and to DuckDB, in any session.

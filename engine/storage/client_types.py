@@ -8,7 +8,7 @@ from __future__ import annotations
 import duckdb
 from duckdb import PythonExceptionHandling, Value, func, sqltypes
 
-from .type_makers import (
+from .type_constructors import (
     DuckDBPyType,
     array_type,
     decimal_type,

@@ -26,7 +26,7 @@ from pathlib import Path
 from types import TracebackType
 
 from ..errors import CatalogFileError, DirectoryInUseError, MissingShardFileError, OperationalError
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from ..types import quote_string
 from .file_systems import warn_of_network
 
@@ -55,7 +55,7 @@ class DataDirectory:
     def __init__(self, path: Path, lock: int) -> None:
         self.path = path
         self._lock: int | None = lock
-        stays_here(self, DataDirectory.close)
+        guard_against_fork(self, DataDirectory.close)
 
     @classmethod
     def open(cls, path: str | Path, create: bool) -> DataDirectory:

@@ -26,9 +26,9 @@ from typing import TYPE_CHECKING, Any, TypeAlias, TypeVar
 import _duckdb
 
 from .. import errors, interruption
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from ..types import Column, Parameters, quote_identifier
-from . import long_intervals, state_types, views
+from . import arrow_views, long_intervals, state_types
 from .duck_errors import class_named_in, is_invalidated, translate, translated
 from .error_monitor import OUT_OF_MEMORY
 
@@ -81,7 +81,7 @@ if not TYPE_CHECKING:
         return duckdb.Value if name == "Value" else duckdb.DuckDBPyRelation
 
 
-def _whole(connection: Connection) -> Connection:
+def _with_full_api(connection: Connection) -> Connection:
     """Return the connection after importing `duckdb`, which adds methods to it."""
     import duckdb  # noqa: F401
 
@@ -102,7 +102,7 @@ def check_version(version: str = VERSION) -> None:
     )
 
 
-_AT_FIRST = (
+_INITIAL_SETTINGS = (
     # Rows travel between DuckDB instances as Arrow, so every type must round-trip.
     "SET GLOBAL arrow_lossless_conversion = true",
     # With version 1.5, decimals keep DuckDB's width and strings travel as views.
@@ -136,10 +136,10 @@ def open_instance(threads: int | None = None, memory_limit: str | None = None) -
     try:
         connection = _duckdb.connect(":memory:", config=settings)
         # Use a single call, so that this thread waits for the GIL only once.
-        connection.execute(";".join(_AT_FIRST))
+        connection.execute(";".join(_INITIAL_SETTINGS))
     except _duckdb.Error as error:
         raise translate(error) from None
-    stays_here(connection)
+    guard_against_fork(connection)
     _options[connection] = threads, memory_limit
     return connection
 
@@ -187,7 +187,7 @@ def enable_vacuum(instance: Connection) -> None:
         execute(connection, "RESET GLOBAL max_vacuum_tasks")
 
 
-def write_when_closed(instance: Connection) -> None:
+def checkpoint_on_close(instance: Connection) -> None:
     """Make an instance checkpoint all attached files when it closes. This never raises.
 
     Call it only once the WAL is durable.
@@ -203,19 +203,19 @@ def execute(
     try:
         return _execute(connection, sql, parameters, parsed)
     except errors.OperationalError as error:
-        if error.sqlstate != OUT_OF_MEMORY or (insist := _insisting.get(connection)) is None:
+        if error.sqlstate != OUT_OF_MEMORY or (retry := _memory_retries.get(connection)) is None:
             raise
-    return insist(partial(_execute, connection, sql, parameters, parsed))
+    return retry(partial(_execute, connection, sql, parameters, parsed))
 
 
-_insisting: weakref.WeakKeyDictionary[Connection, Callable[[Callable[[], Connection]], Connection]] = (
+_memory_retries: weakref.WeakKeyDictionary[Connection, Callable[[Callable[[], Connection]], Connection]] = (
     weakref.WeakKeyDictionary()
 )
 
 
-def insist_on(connection: Connection, insist: Callable[[Callable[[], Connection]], Connection]) -> None:
+def set_memory_retry(connection: Connection, retry: Callable[[Callable[[], Connection]], Connection]) -> None:
     """Register a callback that retries an autocommit connection's statements when they run out of memory."""
-    _insisting[connection] = insist
+    _memory_retries[connection] = retry
 
 
 def _execute(
@@ -239,12 +239,12 @@ def typed_value(value: Any, kind: str) -> Value:
 
 def register(connection: Connection, name: str, source: object) -> None:
     """Register a data frame or Arrow source under a name on one connection. Raises errors.Error."""
-    guarded(lambda: _whole(connection).register(name, source))
+    guarded(lambda: _with_full_api(connection).register(name, source))
 
 
 def from_arrow(connection: Connection, table: pa.Table) -> Relation:
     """Return a relation over an Arrow table. Raises errors.Error."""
-    return guarded(lambda: _whole(connection).from_arrow(table))
+    return guarded(lambda: _with_full_api(connection).from_arrow(table))
 
 
 def parse(connection: Connection, sql: str) -> Statement | None:
@@ -258,7 +258,7 @@ def parse(connection: Connection, sql: str) -> Statement | None:
 
 def begin(connection: Connection) -> None:
     """Begin a transaction uninterruptibly, as a canceled BEGIN could leave one open. Raises errors.Error."""
-    with interruption.undisturbed():
+    with interruption.uninterruptible():
         execute(connection, "BEGIN")
 
 
@@ -267,7 +267,7 @@ _CLEAN_UP_RETRIES, _CLEAN_UP_PAUSE_S = 20, 0.01
 
 def clean_up(connection: Connection, sql: str) -> None:
     """Run a cleanup statement, even if the current statement was canceled. Raises errors.Error."""
-    with interruption.undisturbed():
+    with interruption.uninterruptible():
         for _ in range(_CLEAN_UP_RETRIES):
             try:
                 execute(connection, sql)
@@ -323,13 +323,13 @@ def unordered(instance: Connection) -> Iterator[None]:
     """
     running = _unordered.setdefault(instance, _Unordered())
     # Use a separate cursor, because the connection may have an open result.
-    beside = instance.cursor()
+    side_cursor = instance.cursor()
     try:
         with running.lock:
             if not running.blocks:
                 asked = "SELECT system.main.current_setting('preserve_insertion_order')"
-                running.was = rows(beside, asked)[0][0]
-                execute(beside, "SET GLOBAL preserve_insertion_order = false")
+                running.was = rows(side_cursor, asked)[0][0]
+                execute(side_cursor, "SET GLOBAL preserve_insertion_order = false")
             running.blocks += 1
         try:
             yield
@@ -337,9 +337,9 @@ def unordered(instance: Connection) -> Iterator[None]:
             with running.lock:
                 running.blocks -= 1
                 if not running.blocks:
-                    clean_up(beside, f"SET GLOBAL preserve_insertion_order = {str(running.was).lower()}")
+                    clean_up(side_cursor, f"SET GLOBAL preserve_insertion_order = {str(running.was).lower()}")
     finally:
-        beside.close()
+        side_cursor.close()
 
 
 def arrow_stream(
@@ -363,11 +363,11 @@ def arrow_stream(
     try:
         # The reader is not assigned to a variable, or an error's traceback would keep it open.
         for batch in (
-            _whole(connection)._submit(sql, None, "stream", batch_rows).arrow_reader()
+            _with_full_api(connection)._submit(sql, None, "stream", batch_rows).arrow_reader()
             if is_plain and parameters is None
             else _for_exact_arrow(relation(connection, sql, parameters)).to_arrow_reader(batch_rows)
         ):
-            yield views.within_reach(batch)
+            yield arrow_views.check_view_offsets(batch)
     except _duckdb.Error as error:
         raise translate(error, sql) from None
     except (OSError, pa.ArrowException) as error:
@@ -375,7 +375,7 @@ def arrow_stream(
         raise translated(class_named_in(str(error)), str(error), sql) from None
 
 
-TELL_PROGRESS = "SET enable_progress_bar = true; SET enable_progress_bar_print = false"
+ENABLE_PROGRESS = "SET enable_progress_bar = true; SET enable_progress_bar_print = false"
 """These statements enable progress tracking on a connection, without printing a progress bar."""
 
 
@@ -413,7 +413,7 @@ def relation(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None = None
 ) -> Relation:
     """Bind a query for `open_export` to run. `parsed` is as in `execute`. Raises errors.Error."""
-    statement, bind = parsed or sql, _whole(connection).sql
+    statement, bind = parsed or sql, _with_full_api(connection).sql
     try:
         made = bind(statement) if parameters is None else bind(statement, params=parameters)
     except _duckdb.Error as error:
@@ -472,7 +472,7 @@ def open_plain_export(
     interruption.check()
     _export(connection, _EXACT)
     # The public API streams only relations, which are bound once when created and again when run.
-    result = guarded(lambda: _whole(connection)._submit(sql, None, "stream", batch_rows), sql)
+    result = guarded(lambda: _with_full_api(connection)._submit(sql, None, "stream", batch_rows), sql)
     columns = tuple(Column(str(name), str(kind)) for name, kind, *_ in result.description)
     return columns, guarded(result.arrow_reader, sql)
 
@@ -515,7 +515,7 @@ def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa
     if not any(message is not None and message.pattern == _COPIES for _, message, *_ in warnings.filters[:1]):
         # One copy of the rows costs less than a second run of their query.
         warnings.filterwarnings("ignore", _COPIES, UserWarning, re.escape(__name__))
-    return guarded(lambda: _whole(connection).to_arrow_reader(batch_rows), sql)
+    return guarded(lambda: _with_full_api(connection).to_arrow_reader(batch_rows), sql)
 
 
 def prepare_export(connection: Connection) -> None:

@@ -2,7 +2,7 @@
 
 Parquet has no integers of 128 bits or more, for which DuckDB writes a DOUBLE. It has no time offsets, and only
 non-negative intervals in whole milliseconds. These values are written as text, which COPY … FROM casts back in any
-DuckDB. `loses` reports the types that cannot be preserved.
+DuckDB. `is_lossy` reports the types that cannot be preserved.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _END = r"(?=[\[(,)]|$)"
 """This matches what follows a type. An unquoted field name is followed by a blank instead."""
 
 
-def written(column: Column, file_format: str) -> str:
+def export_expression(column: Column, file_format: str) -> str:
     """Return the select list item that exports a column. `file_format` is the uppercase `FORMAT` name."""
     name, kind = quote_identifier(column.name), column.type
     as_text = _AS_TEXT.get(file_format)
@@ -38,8 +38,8 @@ def written(column: Column, file_format: str) -> str:
     return name if texts == kind else f"CAST({name} AS {texts}) AS {name}"
 
 
-def loses(kind: str, file_format: str) -> bool:
-    """Return whether a value of this type may not survive `written` and COPY … FROM."""
+def is_lossy(kind: str, file_format: str) -> bool:
+    """Return whether a value of this type may not survive `export_expression` and COPY … FROM."""
     lost = _LOST.get(file_format)
     if lost is None:
         return False

@@ -52,15 +52,15 @@ class JsonLines:
             sync_directory(self._path.parent)
         if size >= self._max_bytes:
             for number in range(self._files - 1, 0, -1):
-                older = self._aside(number)
+                older = self._rotated_path(number)
                 if older.exists():
-                    older.replace(self._aside(number + 1))
-            self._path.replace(self._aside(1))
+                    older.replace(self._rotated_path(number + 1))
+            self._path.replace(self._rotated_path(1))
 
     def last(self, count: int) -> list[dict[str, Any]]:
         """Return the last `count` entries, oldest first, skipping lines that a crash has torn."""
         entries: list[dict[str, Any]] = []
-        for file in (self._aside(1), self._path):
+        for file in (self._rotated_path(1), self._path):
             try:
                 data = file.read_bytes()
             except OSError:
@@ -69,7 +69,7 @@ class JsonLines:
             entries += filter(None, map(_parsed, data.splitlines()[-count:]))
         return entries[-count:]
 
-    def _aside(self, number: int) -> Path:
+    def _rotated_path(self, number: int) -> Path:
         return self._path.with_name(f"{self._path.stem}.{number}{self._path.suffix}")
 
 

@@ -12,7 +12,7 @@ import duckdb
 
 from ..types import quote_string
 from . import duck
-from .arriving import arriving
+from .input_stream import registered_stream
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -27,6 +27,6 @@ def write_file(schema: pa.Schema, batches: Iterator[pa.RecordBatch], path: str, 
 
     `options` are those of DuckDB's COPY … TO. Raises errors.Error, and whatever `batches` raises.
     """
-    with _instance() as connection, arriving(connection, "rows", schema, batches):
+    with _instance() as connection, registered_stream(connection, "rows", schema, batches):
         found = duck.rows(connection, f"COPY (FROM rows) TO {quote_string(path)} {options}")
     return int(found[0][0])

@@ -20,6 +20,7 @@ from zlib import crc32
 
 from ..errors import InterfaceError, LogDamagedError, LogFailedError, OperationalError, invariant
 from .directory import file_error, sync_directory
+from .group_sync import GroupSync
 from .log_clock import LogClock
 from .log_mark import MARK_NAME, Mark, MarkFile
 from .log_recovery import recover
@@ -38,7 +39,6 @@ from .log_segment import (
     segment_path,
     write_at,
 )
-from .log_turns import Turns
 
 __all__ = ["Entry", "EntryKind", "SegmentedLog"]
 
@@ -76,7 +76,7 @@ class SegmentedLog:
         self._segment_bytes = segment_bytes
         self._lock = threading.Lock()
         """This lock protects the attributes below."""
-        self._turns = Turns(self._lock)
+        self._group_sync = GroupSync(self._lock)
         self._descriptor = os.open(segments[-1].path, os.O_RDWR)
         self._allocated = segments[-1].end
         self._durable = segments[-1].last_sequence
@@ -179,7 +179,7 @@ class SegmentedLog:
                 hint=f"Modify fewer rows per statement. The limit is {BODY_BYTES_MAX} bytes.",
             )
         with self._lock:
-            self._make_room(body_bytes)
+            self._rotate_if_full(body_bytes)
             segment = self._segments[-1]
             sequence = segment.last_sequence + 1
             if self._clock is not None:
@@ -201,7 +201,7 @@ class SegmentedLog:
             while self._durable < up_to:
                 self._check_usable(outcome_known=False)
                 last = self._segments[-1].last_sequence
-                if self._turns.begin_or_wait(up_to, last):
+                if self._group_sync.begin_or_wait(up_to, last):
                     self._sync_all(last)
 
     def entries(self, after: int = 0) -> Iterator[Entry]:
@@ -233,10 +233,10 @@ class SegmentedLog:
         )
         return next(self._read(segments, sequence, sequence))
 
-    def date_by(self, clock: LogClock) -> None:
+    def start_timestamps(self, clock: LogClock) -> None:
         """Store increasing timestamps in the `term` of new entries, and retain all entries until `keep_from`."""
         if (last := self.last_sequence) >= self.first_sequence:
-            clock.pass_by(self.read(last).term)
+            clock.advance_to(self.read(last).term)
         with self._lock:
             self._clock, self.kept_from = clock, self._segments[0].first_sequence
 
@@ -245,8 +245,8 @@ class SegmentedLog:
         with self._lock:
             self.kept_from = sequence
 
-    def stop_dating(self) -> None:
-        """Undo `date_by`."""
+    def stop_timestamps(self) -> None:
+        """Undo `start_timestamps`."""
         with self._lock:
             self._clock = None
 
@@ -261,7 +261,7 @@ class SegmentedLog:
 
         The operation is crash-safe. Raises OperationalError or LogFailedError.
         """
-        with self._lock, self._turns.paused():
+        with self._lock, self._group_sync.paused():
             self._check_usable()
             before = self._releasable(before)
             last = self._segments[-1]
@@ -285,7 +285,7 @@ class SegmentedLog:
 
         Raises LogFailedError, but closes the log even then.
         """
-        with self._lock, self._turns.paused():
+        with self._lock, self._group_sync.paused():
             if self._closed:
                 return
             self._closed = True
@@ -337,7 +337,7 @@ class SegmentedLog:
             self._mark.note(Mark(first, target))
         finally:
             self._lock.acquire()
-            self._turns.end(failed=self._failure is not None)
+            self._group_sync.end(failed=self._failure is not None)
         self._durable = target
 
     def _sync_now(self, descriptor: int) -> None:
@@ -348,11 +348,11 @@ class SegmentedLog:
             self._failure = error
         self._check_not_failed(outcome_known=False)
 
-    def _make_room(self, body_bytes: int) -> None:
+    def _rotate_if_full(self, body_bytes: int) -> None:
         """Start a new segment if the current one cannot take an entry of this size."""
         self._check_usable()
         if self._is_full(body_bytes):
-            with self._turns.paused():
+            with self._group_sync.paused():
                 self._check_usable()
                 if self._is_full(body_bytes):
                     self._begin_segment()

@@ -37,7 +37,7 @@ class LogClock:
             self._last_us = max(self._last_us + 1, self._system_us())
             return self._last_us
 
-    def pass_by(self, time_us: int) -> None:
+    def advance_to(self, time_us: int) -> None:
         """Advance the clock to a time from another clock, or from before a restart."""
         with self._lock:
             self._last_us = max(self._last_us, time_us)

@@ -84,7 +84,7 @@ class Identity:
     shard: int
 
 
-class Unreadable(Exception):  # noqa: N818  (not an error yet: whoever reads decides what it means)
+class Unreadable(Exception):  # noqa: N818  (not an error yet: the reader decides what it means)
     """No valid entry begins at this offset. The message says why."""
 
 

@@ -113,7 +113,7 @@ class MemoryBudget:
             self._samples.append(Usage())
         if instance is not None:  # This connection updates views and sequences after committed DDL.
             budget = weakref.proxy(self)  # The registry must not keep the instance alive through it.
-            duck.insist_on(instance, lambda work: budget.insist(work))
+            duck.set_memory_retry(instance, lambda work: budget.run_with_reserve(work))
 
     @property
     def limit_bytes(self) -> int | None:
@@ -159,7 +159,7 @@ class MemoryBudget:
         is_large = limit and self._samples[-1].index_bytes > limit // _DELETE_INDEX_SHARE
         return self.reserve(is_long=True) if is_large else nullcontext()
 
-    def insist(self, work: Callable[[], _T]) -> _T:
+    def run_with_reserve(self, work: Callable[[], _T]) -> _T:
         """Run repeatable work in a reserve that grows whenever it runs out of memory. Raises errors.Error."""
         failures = 0
         while True:
@@ -173,13 +173,13 @@ class MemoryBudget:
                     raise
 
     def run_small(self, work: Callable[[], _T]) -> _T:
-        """Run repeatable work that needs little memory, and `insist` on it only if the pool is full."""
+        """Run repeatable work that needs little memory, and `run_with_reserve` on it only if the pool is full."""
         try:
             return work()
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY or isinstance(error, QueryCanceledError):
                 raise
-        return self.insist(work)
+        return self.run_with_reserve(work)
 
     def adjust(self, age_s: float = 0.0) -> bool:
         """Update DuckDB's limit, as after running out of memory. Return whether it has risen for indexes.
@@ -253,7 +253,7 @@ class MemoryBudget:
                 return True
             if not (self._reservations or is_contended):
                 return self._restore(limit, age_s)
-            self._keep_room(limit, age_s, may_spill=may_spill)
+            self._maintain_reserve(limit, age_s, may_spill=may_spill)
         except Error as error:  # Even SET needs 2 kB. Any other error is the supervisor's concern.
             return error.sqlstate != OUT_OF_MEMORY or not any(self._statements())
         return not is_contended
@@ -265,7 +265,7 @@ class MemoryBudget:
     def _is_under_pressure(self) -> bool:
         return time.monotonic() - max(error_monitor.out_of_memory_at_s, self._canceled_at_s) < _PRESSURE_S
 
-    def _keep_room(self, limit: int, age_s: float, *, may_spill: bool) -> None:
+    def _maintain_reserve(self, limit: int, age_s: float, *, may_spill: bool) -> None:
         now_s, reservations = time.monotonic(), self._reservations.values()
         is_long = any(long_at_s <= now_s for long_at_s, _ in reservations)
         failures = max((count for _, count in reservations), default=0)

@@ -37,7 +37,7 @@ from ..types import Parameters
 from . import duck
 from .row_writes import RowWrites, add_logged, is_logged
 from .rows import Rows, bound
-from .settings import Settings, in_force
+from .settings import Settings, overridden
 from .value_codec import read_value, write_value
 
 VERSION = 2
@@ -273,12 +273,12 @@ def apply(
 ) -> None:
     """Run an operation on its shard's connection, inside a transaction. Raises errors.Error.
 
-    `connection` must have the settings of `settings.settle`, except for `deviating`. The context manager `running`
-    wraps each statement and supplies its text; a shard that may have key maps needs `KeyedWrites.running`.
+    `connection` must have the settings of `settings.apply_baseline`, except for `deviating`. The context manager
+    `running` wraps each statement and supplies its text; a shard that may have key maps needs `KeyedWrites.running`.
     """
     for one in expanded(connection, operation):
         with (
-            in_force(connection, one.settings, deviating),
+            overridden(connection, one.settings, deviating),
             nullcontext() if one.rows is None else bound(connection, one.rows),
             running(one.sql, one.parameters) as sql,
         ):

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..types import Column, quote_identifier
 from . import duck
-from .printing import connection_for
+from .printer import connection_for
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -28,7 +28,7 @@ _LOST_IN_ARROW = re.compile(
 )
 
 
-def travelling_type(kind: str) -> str:
+def transport_type(kind: str) -> str:
     """Return the type in which to fetch a column, with VARCHAR wherever Arrow would be lossy."""
     return _LOST_IN_ARROW.sub(lambda part: part[1] or "VARCHAR", kind)
 
@@ -74,7 +74,7 @@ class Preview:
         return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
 
     def _values(self) -> list[str]:
-        """Return casts to the original types, since UUIDs and the types of `travelling_type` arrive as text."""
+        """Return casts to the original types, since UUIDs and the types of `transport_type` arrive as text."""
         return [f'CAST("{number}" AS {column.type})' for number, column in enumerate(self._columns)]
 
     def _typed(self) -> duck.Relation:

@@ -26,7 +26,7 @@ WantsExact = Callable[[Sequence[Column]], bool | Sequence[str]]
 
 _BATCH_ROWS = 16_384
 _QUOTED = r"""("(?:[^"]|"")*"|'(?:[^']|'')*')"""
-_MOMENT = regex(
+_TEMPORAL_TYPE = regex(
     rf"{_QUOTED}|\b(?:INTERVAL|DATE|TIME_NS|TIMESTAMPTZ_NS|TIMESTAMP(?:_S|_MS|_NS| WITH TIME ZONE)?)(?=[\[,)]|$)"
 )
 INEXACT = re.compile(r"\b(?:INTERVAL|DATE|TIME|TIMESTAMP|UNION|VARIANT)")
@@ -38,7 +38,7 @@ class Texts:
 
     def __call__(self, columns: Sequence[Column]) -> bool | Sequence[str]:
         """Return the type to cast each column to, with `""` for none, or False if no column needs a cast."""
-        changed = [_MOMENT.sub(lambda part: part[1] or "VARCHAR", column.type) for column in columns]
+        changed = [_TEMPORAL_TYPE.sub(lambda part: part[1] or "VARCHAR", column.type) for column in columns]
         types = ["" if kind == column.type else kind for kind, column in zip(changed, columns, strict=True)]
         return types if any(types) else False
 
@@ -51,7 +51,7 @@ def as_arrow(_: Sequence[Column]) -> bool:
     return True
 
 
-class Kept:
+class ReturnedArrow:
     """This holds returned rows as Arrow. Each is passed on as a triple: this object, its index and its last value.
 
     The last column may be a marker that gives the row's position.
@@ -73,7 +73,7 @@ def run_returning(
     wants: WantsExact | None,
     parsed: duck.Statement | None = None,
 ) -> tuple[tuple[Column, ...], list[Row]]:
-    """Run DML with RETURNING, and return its columns and rows. Exact rows are triples of `Kept`.
+    """Run DML with RETURNING, and return its columns and rows. Exact rows are triples of `ReturnedArrow`.
 
     `wants` is None for Python values, and `parsed` is as in `duck.execute`. Raises errors.Error.
     """
@@ -92,7 +92,7 @@ def run_returning(
     is_exact = wants is as_arrow or getattr(wants, "is_exact", False)  # `Always` has this attribute.
     reader = duck.open_export(connection, relation, _BATCH_ROWS, sql, is_exact=is_exact)
     table = duck.guarded(reader.read_all, sql)
-    return columns, Kept(table).rows(has_mark=columns[-1].type == "UBIGINT")
+    return columns, ReturnedArrow(table).rows(has_mark=columns[-1].type == "UBIGINT")
 
 
 def _columns(source: duck.Connection | duck.Relation) -> tuple[Column, ...]:

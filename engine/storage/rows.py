@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 Piece: TypeAlias = "bytes | memoryview | pa.Buffer"
 """A piece is all or part of an Arrow stream."""
 
-HANDED_IN = "rows handed in"
+INPUT_ROWS = "rows handed in"
 """A statement reads the rows passed with it under this name, which no table will have by accident."""
 
 ROWS_NAME = "__duckraft_source"
@@ -77,11 +77,11 @@ def rows_of(
     if arrow_carries(types):
         yield from map(arrow_rows, chunked(arrow_batches(connection, query, types), whole=whole))
         return
-    beside = connection.cursor()
+    side_cursor = connection.cursor()
     try:
-        yield from _files_of(beside, query, whole)
+        yield from _files_of(side_cursor, query, whole)
     finally:
-        beside.close()
+        side_cursor.close()
 
 
 def arrow_batches(connection: duck.Connection, query: str, types: Sequence[str]) -> Iterator[pa.RecordBatch]:
@@ -116,14 +116,14 @@ def stream_pieces(batches: Sequence[pa.RecordBatch], *, compresses: bool = False
     import pyarrow as pa
 
     options = pa.ipc.IpcWriteOptions(compression="lz4" if compresses else None)
-    sink = _Written()
+    sink = _BufferSink()
     with pa.ipc.new_stream(sink, batches[0].schema, options=options) as writer:
         for batch in batches:
             writer.write_batch(batch)
     return sink
 
 
-class _Written(list[Piece]):
+class _BufferSink(list[Piece]):
     """This file-like sink retains its buffers. Arrow's own would copy them, and again whenever it grows."""
 
     closed = False
@@ -296,16 +296,16 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
     except zlib.error as error:
         raise LogDamagedError(f"rows of an operation cannot be read: {error}") from None
     # A file attached by another connection is visible in the transaction, which holds it until it ends.
-    beside = connection.cursor()
+    side_cursor = connection.cursor()
     try:
-        with _scratch_file(beside) as path:
+        with _scratch_file(side_cursor) as path:
             path.write_bytes(data)
-            with _attached(beside, path, "READ_ONLY") as name:
+            with _attached(side_cursor, path, "READ_ONLY") as name:
                 duck.execute(connection, f"CREATE OR REPLACE TEMP VIEW {ROWS_NAME} AS FROM {name}.r")
                 yield
                 duck.execute(connection, f"DROP VIEW temp.{ROWS_NAME}")
     finally:
-        beside.close()
+        side_cursor.close()
 
 
 @contextmanager

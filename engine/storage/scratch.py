@@ -13,7 +13,7 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
-from ..forking import stays_here
+from ..forking import guard_against_fork
 from .directory import DataDirectory, file_error
 
 _PREFIX = "duckraft-scratch-"
@@ -25,7 +25,7 @@ class Scratch:
     def __init__(self, path: Path, lock: int | None) -> None:
         self.path = path
         self._lock = lock
-        stays_here(self, Scratch._unlock)
+        guard_against_fork(self, Scratch._unlock)
 
     @classmethod
     def open(cls, directory: DataDirectory | None) -> Scratch:

@@ -1,6 +1,6 @@
 """This module pins the DuckDB settings that affect a statement's meaning, so that replay gives the same result.
 
-After `settle`, a connection has the baseline values in `SETTLED`, wherever and whenever it was opened.
+After `apply_baseline`, a connection has the baseline values in `BASELINE`, wherever and whenever it was opened.
 `parser/determinism.py` decides which statements depend on them.
 """
 
@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from ..types import quote_string
 from . import duck
 
-SETTLED = {
+BASELINE = {
     "TimeZone": "UTC",
     "Calendar": "gregorian",
     "integer_division": "false",
@@ -43,20 +43,20 @@ Settings = tuple[tuple[str, str], ...]
 """Settings are (name, value) pairs of strings."""
 
 
-def settle(connection: duck.Connection) -> None:
-    """Give a connection the values of `SETTLED`. Raises errors.Error."""
-    _set(connection, SETTLED.items())
+def apply_baseline(connection: duck.Connection) -> None:
+    """Give a connection the values of `BASELINE`. Raises errors.Error."""
+    _set(connection, BASELINE.items())
 
 
 def deviating(connection: duck.Connection) -> Settings:
-    """Return a connection's settings that differ from `SETTLED`. This takes 0.4 ms. Raises errors.Error."""
+    """Return a connection's settings that differ from `BASELINE`. This takes 0.4 ms. Raises errors.Error."""
     listed = ", ".join(
-        f"CAST(system.main.current_setting({quote_string(name)}) AS VARCHAR)" for name in SETTLED
+        f"CAST(system.main.current_setting({quote_string(name)}) AS VARCHAR)" for name in BASELINE
     )
     values = duck.rows(connection, f"SELECT {listed}")[0]
     return tuple(
         (name, value)
-        for (name, settled), value in zip(SETTLED.items(), values, strict=True)
+        for (name, settled), value in zip(BASELINE.items(), values, strict=True)
         if _SYNONYMS.get(value, value) != settled
     )
 
@@ -81,8 +81,8 @@ def for_tables(settings: Settings) -> Settings:
 
 
 @contextmanager
-def in_force(connection: duck.Connection, settings: Settings, before: Settings = ()) -> Iterator[None]:
-    """Apply `settings` on top of `SETTLED` inside the block. `before` holds the connection's own deviations.
+def overridden(connection: duck.Connection, settings: Settings, before: Settings = ()) -> Iterator[None]:
+    """Apply `settings` on top of `BASELINE` inside the block. `before` holds the connection's own deviations.
 
     If the block raises, the caller must restore them, because DuckDB cannot change settings in a failed transaction.
     """
@@ -95,20 +95,20 @@ def in_force(connection: duck.Connection, settings: Settings, before: Settings =
 
 
 def set_deviating(connection: duck.Connection, settings: Settings, before: Settings) -> None:
-    """Change a connection that deviates from `SETTLED` by `before` so that it deviates by `settings`."""
+    """Change a connection that deviates from `BASELINE` by `before` so that it deviates by `settings`."""
     wanted, found = dict(settings), dict(before)
     _set(
         connection,
         [
             (name, wanted.get(name, one))
-            for name, one in SETTLED.items()
+            for name, one in BASELINE.items()
             if wanted.get(name) != found.get(name)
         ],
     )
 
 
-def give_back(connection: duck.Connection, before: Settings) -> None:
-    """Restore a connection's deviations after rolling back a transaction that failed inside `in_force`."""
+def restore_deviations(connection: duck.Connection, before: Settings) -> None:
+    """Restore a connection's deviations after rolling back a transaction that failed inside `overridden`."""
     _set(connection, before)
 
 

@@ -93,7 +93,7 @@ def last_applied(connection: duck.Connection, number: int) -> int:
     return found
 
 
-def note_applied(connection: duck.Connection, number: int, sequence: int) -> None:
+def record_applied(connection: duck.Connection, number: int, sequence: int) -> None:
     """Record the last applied WAL entry in the shard. Raises errors.Error."""
     duck.execute(connection, f"INSERT INTO {alias(number)}.duckraft.applied VALUES (?)", [sequence])
 

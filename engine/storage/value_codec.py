@@ -30,7 +30,7 @@ _TIME = struct.Struct("<cBBBI")
 _DATETIME = struct.Struct("<cHBBBBBI")
 _INTERVAL = struct.Struct("<ciii")
 _OFFSET = struct.Struct("<ii")
-_MOST_OF_INT, _MOST_OF_LONG = 1 << 31, 1 << 63
+_INT_LIMIT, _LONG_LIMIT = 1 << 31, 1 << 63
 
 Parts = list[bytes]
 
@@ -41,9 +41,9 @@ def write_value(parts: Parts, value: Any) -> None:
 
 
 def _write_int(parts: Parts, value: int) -> None:
-    if -_MOST_OF_INT <= value < _MOST_OF_INT:
+    if -_INT_LIMIT <= value < _INT_LIMIT:
         parts.append(_INT.pack(b"i", value))
-    elif -_MOST_OF_LONG <= value < _MOST_OF_LONG:
+    elif -_LONG_LIMIT <= value < _LONG_LIMIT:
         parts.append(_LONG.pack(b"q", value))
     else:
         data = value.to_bytes(value.bit_length() // 8 + 1, "little", signed=True)

@@ -2,9 +2,9 @@
 
 - All shards share one WAL (`commit_log.py`), so a commit is one record however many shards it writes, and concurrent
   commits share an fsync (`commit.py`). `local_wal.py` is the WAL of an embedded database, and `recovery.py` replays it.
-- Locks are taken first (`locks.py`, `waiting.py`, `deadlock.py`): on the schema, on a table's shard, and on the keys
-  that a statement names. No conflict or duplicate key can therefore appear after a commit is logged, when it would be
-  too late. Three locks cost 7 µs.
+- Locks are taken first (`locks.py`, `lock_manager.py`, `deadlock.py`): on the schema, on a table's shard, and on the
+  keys that a statement names. No conflict or duplicate key can therefore appear after a commit is logged, when it would
+  be too late. Three locks cost 7 µs.
 - Readers take no locks, except at `SERIALIZABLE`. A DuckDB snapshot covers one file, so `gate.py` pauses commits while
   a reader takes snapshots of several shards. That takes 0.3 ms for 4 shards, if there was a commit since the previous
   snapshots. `snapshots.py` tracks later changes for `REPEATABLE READ`.

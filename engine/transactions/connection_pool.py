@@ -23,7 +23,7 @@ class ConnectionPool:
             connection = self._idle.pop()
         except IndexError:
             connection = duck.cursor(self._instance)
-            settings.settle(connection)
+            settings.apply_baseline(connection)
             shard.use(connection, self._number)
         try:
             yield connection

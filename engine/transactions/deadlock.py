@@ -4,7 +4,8 @@ An edge leads from a waiting request to every session that currently blocks it. 
 starts to wait, so searching from each new request finds all cycles.
 
 A request is chosen as the victim only while every edge of its cycle exists. The victim is the cycle's youngest
-transaction, by globally unique ID. `waiting.py` raises the victim's error, and the transaction's owner rolls it back.
+transaction, by globally unique ID. `lock_manager.py` raises the victim's error, and the transaction's owner rolls it
+back.
 """
 
 from __future__ import annotations
@@ -36,7 +37,7 @@ class Deadlock:
     waits: tuple[Wait, ...]
 
 
-def find_circle(table: LockTable, start: Request) -> list[Request] | None:
+def find_cycle(table: LockTable, start: Request) -> list[Request] | None:
     """Return a shortest cycle of waits from a request back to its own session, or None.
 
     Each request in the result waits for the next one's session, and the last waits for the first one's.
@@ -65,20 +66,20 @@ def _path(came_from: dict[Request, Request], last: Request) -> list[Request]:
     return path[::-1]
 
 
-def still_exists(table: LockTable, circle: list[Request]) -> bool:
+def still_exists(table: LockTable, cycle: list[Request]) -> bool:
     """Return whether each request of a cycle still waits for the next one's session."""
     return all(
         table.is_waiting(request) and any(other.session == next_.session for other in table.blockers(request))
-        for request, next_ in pairwise([*circle, circle[0]])
+        for request, next_ in pairwise([*cycle, cycle[0]])
     )
 
 
-def youngest(circle: list[Request]) -> Request:
+def youngest(cycle: list[Request]) -> Request:
     """Return the request of the youngest transaction, which is the victim."""
-    return max(circle, key=lambda request: request.transaction)
+    return max(cycle, key=lambda request: request.transaction)
 
 
-def record(circle: list[Request], statement: Callable[[str], str], at: float) -> Deadlock:
+def record(cycle: list[Request], statement: Callable[[str], str], at: float) -> Deadlock:
     """Build the record of a deadlock at Unix time `at`. `statement` maps a transaction ID to its running SQL."""
     waits = tuple(
         Wait(
@@ -88,6 +89,6 @@ def record(circle: list[Request], statement: Callable[[str], str], at: float) ->
             request.mode,
             next_.transaction,
         )
-        for request, next_ in pairwise([*circle, circle[0]])
+        for request, next_ in pairwise([*cycle, cycle[0]])
     )
-    return Deadlock(at, youngest(circle).transaction, waits)
+    return Deadlock(at, youngest(cycle).transaction, waits)

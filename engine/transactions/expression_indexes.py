@@ -23,7 +23,7 @@ from .locks import Resource, rows_on
 from .transaction import Transaction
 from .writer import ShardWriter
 
-_SURE = frozenset({"lower", "upper", "trim", "ltrim", "rtrim"})
+_INFALLIBLE_FUNCTIONS = frozenset({"lower", "upper", "trim", "ltrim", "rtrim"})
 """These functions never fail, and are the most common ones in indexes."""
 
 
@@ -167,7 +167,7 @@ def indexes_refusing(connection: duck.Connection, number: int) -> list[Expressio
     return [index for index in expression_indexes(connection, number) if index.refuses(connection)]
 
 
-def makes_index(sql: str) -> bool:
+def is_create_index(sql: str) -> bool:
     """Return whether a statement is a CREATE INDEX."""
     verb, *words = _first_words(sql)
     return verb == "CREATE" and "INDEX" in words
@@ -195,12 +195,14 @@ def check_new_rows(writers: Mapping[int, ShardWriter], indexes: Iterable[Express
 def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
     own = settings.deviating(writer.connection)
     try:
-        with settings.in_force(writer.connection, (), own):  # Use the settings with which indexes are built.
+        with settings.overridden(
+            writer.connection, (), own
+        ):  # Use the settings with which indexes are built.
             for index in indexes:
                 index.check(writer.connection)
     except Error:
         writer.roll_back()
-        settings.give_back(writer.connection, own)
+        settings.restore_deviations(writer.connection, own)
         raise
 
 
@@ -219,7 +221,7 @@ def _may_fail(keys: Sequence[Lexeme]) -> bool:
         lexeme.text
         if lexeme.kind is Kind.SYMBOL
         else "f"
-        if lexeme.identifier.lower() in _SURE and after == "("
+        if lexeme.identifier.lower() in _INFALLIBLE_FUNCTIONS and after == "("
         else "n"
         if lexeme.kind in (Kind.WORD, Kind.QUOTED)
         else "?"

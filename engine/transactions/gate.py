@@ -14,10 +14,10 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from enum import IntEnum
 
-Show = Callable[[Collection[int] | None], None]
+Flush = Callable[[Collection[int] | None], None]
 
 
-class _Room(IntEnum):
+class _Side(IntEnum):
     COMMITS = 0
     SNAPSHOTS = 1
 
@@ -25,25 +25,25 @@ class _Room(IntEnum):
 class CommitGate:
     """The `CommitGate` keeps commits and snapshots apart. It is thread-safe.
 
-    `show` and `show_now` flush the committed writes of the given shards (None for all) to DuckDB. A snapshot calls
-    `show` before it enters the gate. Inside, where no commit can arrive, it calls `show_now` for the remainder, which
-    must not wait for a commit. `is_held_up` returns whether `show_now` would wait for a checkpoint, in which case the
+    `flush` and `flush_now` flush the committed writes of the given shards (None for all) to DuckDB. A snapshot calls
+    `flush` before it enters the gate. Inside, where no commit can arrive, it calls `flush_now` for the remainder, which
+    must not wait for a commit. `is_held_up` returns whether `flush_now` would wait for a checkpoint, in which case the
     snapshot starts over.
     """
 
     def __init__(
         self,
-        show: Show = lambda _: None,
-        show_now: Show = lambda _: None,
+        flush: Flush = lambda _: None,
+        flush_now: Flush = lambda _: None,
         is_held_up: Callable[[Collection[int] | None], bool] = lambda _: False,
     ) -> None:
         self._is_held_up = is_held_up
-        self._show = show
-        self._show_now = show_now
+        self._flush = flush
+        self._flush_now = flush_now
         self._changed = threading.Condition(threading.Lock())
         self._inside = 0
-        self._open = _Room.COMMITS
-        self._waiting = {_Room.COMMITS: 0, _Room.SNAPSHOTS: 0}
+        self._open = _Side.COMMITS
+        self._waiting = {_Side.COMMITS: 0, _Side.SNAPSHOTS: 0}
         self._commits = 0
 
     @property
@@ -54,14 +54,14 @@ class CommitGate:
     @property
     def quiet(self) -> bool:
         """Return whether no commit is currently being made visible."""
-        return self._open is not _Room.COMMITS or not self._inside
+        return self._open is not _Side.COMMITS or not self._inside
 
     def try_commit(self, apply: Callable[[int], None]) -> bool:
         """Call a function as the block of `committing`, or return False if that would have to wait."""
         with self._changed:
-            if not self._may_enter(_Room.COMMITS, _Room.SNAPSHOTS):
+            if not self._may_enter(_Side.COMMITS, _Side.SNAPSHOTS):
                 return False
-            number = self._occupy(_Room.COMMITS)
+            number = self._occupy(_Side.COMMITS)
         try:
             apply(number)
         finally:
@@ -71,7 +71,7 @@ class CommitGate:
     @contextmanager
     def committing(self) -> Iterator[int]:
         """Hold the gate while a commit makes its writes visible. Yield the commit's number, which always increases."""
-        number = self._enter(_Room.COMMITS)
+        number = self._enter(_Side.COMMITS)
         try:
             yield number
         finally:
@@ -84,43 +84,43 @@ class CommitGate:
         Raises errors.Error if a shard's committed writes cannot be flushed.
         """
         while True:
-            self._show(numbers)
-            number = self._enter(_Room.SNAPSHOTS)
+            self._flush(numbers)
+            number = self._enter(_Side.SNAPSHOTS)
             if not self._is_held_up(numbers):
                 break
             self._leave()
         try:
-            self._show_now(numbers)
+            self._flush_now(numbers)
             yield number
         finally:
             self._leave()
 
-    def _enter(self, room: _Room) -> int:
-        other = _Room.SNAPSHOTS if room is _Room.COMMITS else _Room.COMMITS
+    def _enter(self, side: _Side) -> int:
+        other = _Side.SNAPSHOTS if side is _Side.COMMITS else _Side.COMMITS
         with self._changed:
-            if not self._may_enter(room, other):
-                self._waiting[room] += 1
+            if not self._may_enter(side, other):
+                self._waiting[side] += 1
                 try:
-                    while not self._may_enter(room, other):
+                    while not self._may_enter(side, other):
                         self._changed.wait()
                 finally:
-                    self._waiting[room] -= 1
-            return self._occupy(room)
+                    self._waiting[side] -= 1
+            return self._occupy(side)
 
-    def _occupy(self, room: _Room) -> int:
-        self._open = room
+    def _occupy(self, side: _Side) -> int:
+        self._open = side
         self._inside += 1
-        if room is _Room.COMMITS:
+        if side is _Side.COMMITS:
             self._commits += 1
         return self._commits
 
-    def _may_enter(self, room: _Room, other: _Room) -> bool:
+    def _may_enter(self, side: _Side, other: _Side) -> bool:
         """Return whether a thread of this kind may enter.
 
         An empty gate prefers the kind that it was opened for. A newcomer does not join an occupied gate while the other
         kind is waiting.
         """
-        if self._open is room:
+        if self._open is side:
             return not self._waiting[other] or not self._inside
         return not self._inside and not self._waiting[other]
 
@@ -129,7 +129,7 @@ class CommitGate:
             self._inside -= 1
             if self._inside:
                 return
-            other = _Room.SNAPSHOTS if self._open is _Room.COMMITS else _Room.COMMITS
+            other = _Side.SNAPSHOTS if self._open is _Side.COMMITS else _Side.COMMITS
             if self._waiting[other]:
                 self._open = other
             if any(self._waiting.values()):

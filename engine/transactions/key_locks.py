@@ -17,9 +17,9 @@ from .locks import Mode, Resource
 from .snapshots import Locked
 
 if TYPE_CHECKING:
+    from .lock_manager import Locks, WaitPolicy
     from .transaction import Transaction
     from .transactions import Transactions
-    from .waiting import IfTaken, Locks
 
 Value = tuple[str, ...]
 
@@ -60,7 +60,7 @@ class ValueLock:
 
 
 def acquire(
-    shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: IfTaken
+    shared: Transactions, transaction: Transaction, lock: ValueLock, timeout_s: float | None, wait: WaitPolicy
 ) -> bool:
     """Acquire the locks, and return False if one of them is skipped. Raises errors.Error."""
     locks, whole, referring = shared.locks, lock.whole, (_REFERRED, *lock.table)

@@ -14,7 +14,7 @@ from ..errors import DataError, ProgrammingError
 from ..parser.equalities import Equalities
 from ..parser.parameters import parameters_in
 from ..storage import duck
-from ..storage.settings import Settings, in_force
+from ..storage.settings import Settings, overridden
 from ..types import INTEGER_TYPES, Parameters, quote_string
 from .key_map import LISTED_ROWIDS, Candidates, KeyMaps, TableMaps
 from .mapped_keys import MappedKey
@@ -44,7 +44,7 @@ def find_candidates(
         if key is None or not all(key in one.keys for one in maps):
             return []
         own = deviating() if any("TIME" in kind or kind == "DATE" for kind in key.types) else ()
-        with shards[0].connect() as connection, in_force(connection, own):
+        with shards[0].connect() as connection, overridden(connection, own):
             hashes = wanted_hashes(connection, key, equal, parameters)
         if hashes is None:
             return []

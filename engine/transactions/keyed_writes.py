@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 
 from ..errors import Error
 from ..lazy import dataclass, regex
-from ..parser.dml import Action, ChangeParts, Match, parse_change
+from ..parser.dml import Action, DmlParts, Match, parse_dml
 from ..parser.equalities import equalities
 from ..parser.fingerprint import number_parameters
 from ..parser.insert import parse_conflict, parse_insert
 from ..parser.reader import Reader
 from ..parser.target import name_of_target
-from ..parser.text_cache import by_text
+from ..parser.text_cache import cached_by_text
 from ..storage import duck, operations
 from ..storage.operations import Operation
 from ..storage.settings import Settings
@@ -47,7 +47,7 @@ class Effect:
     target: tuple[str, ...] = ()
     inserts: bool = False
     sets: frozenset[str] | None = frozenset()
-    parts: ChangeParts | None = None
+    parts: DmlParts | None = None
 
 
 def effect_of(sql: str) -> Effect:
@@ -57,7 +57,7 @@ def effect_of(sql: str) -> Effect:
     return _effect(sql)
 
 
-@by_text
+@cached_by_text
 def _effect(sql: str) -> Effect:
     reader = Reader(sql)
     at = reader.find(0, "INSERT", "UPDATE", "DELETE", "MERGE") if reader.word(0) == "WITH" else 0
@@ -71,7 +71,7 @@ def _effect(sql: str) -> Effect:
         return Effect(
             insert.name, True, None if conflict is None else frozenset(map(str.lower, conflict.columns))
         )
-    if verb == "INSERT" or (parts := parse_change(sql)) is None:
+    if verb == "INSERT" or (parts := parse_dml(sql)) is None:
         return Effect(name_of_target(sql) or (), True, None)
     updates = [clause for clause in parts.clauses if clause.action is Action.UPDATE]
     sets = frozenset(name.lower() for clause in updates for name in clause.columns or ())
@@ -188,7 +188,7 @@ class KeyedWrites:
         # The first of two parts may also be a database.
         return (schema, table) if len(name) != 2 or (schema, table) in catalog.tables else ("main", table)
 
-    def _narrowed(self, maps: TableMaps, sql: str, parts: ChangeParts, parameters: Parameters) -> str:
+    def _narrowed(self, maps: TableMaps, sql: str, parts: DmlParts, parameters: Parameters) -> str:
         """Return the statement with one more condition on the rowid, if it names few rows by a key."""
         where, numbered = parts.condition, effect_of(number_parameters(sql)).parts
         if where is None or where.offset is None or numbered is None or numbered.condition is None:

@@ -46,7 +46,7 @@ class LocalWal:
             self.log.close()
             raise
         self._writer = WalWriter(self.log)
-        self._parts: dict[int, LocalPart] = {}
+        self._parts: dict[int, LocalShardLog] = {}
         self._truncating = threading.Lock()
         self._lock = threading.Lock()
         """This lock guards the attributes below."""
@@ -57,9 +57,9 @@ class LocalWal:
         self._dirty_again: dict[int, int] = {}
         """This is like `_dirty`, for the commits made since the shard's latest checkpoint began."""
 
-    def shard_log(self, number: int) -> LocalPart:
+    def shard_log(self, number: int) -> LocalShardLog:
         """Return a shard's view of the WAL."""
-        return self._parts.setdefault(number, LocalPart(self, number))
+        return self._parts.setdefault(number, LocalShardLog(self, number))
 
     def append_operations(self, transaction: str, number: int, operations: bytes) -> int:
         """Log operations ahead of their commit, and return the record's sequence number."""
@@ -155,7 +155,7 @@ class LocalWal:
         self._checkpoints = dict(applied)
 
 
-class LocalPart:
+class LocalShardLog:
     """The `CommitLog` of one shard. Its counters only schedule checkpoints, and need not be exact."""
 
     def __init__(self, wal: LocalWal, number: int) -> None:

@@ -10,7 +10,7 @@ locks that outlive its transactions. Owners in the same session never conflict w
 - Every call that may unblock requests grants all that it can, and returns them.
 - An uncontended lock costs a few dictionary lookups.
 
-The table is not thread-safe. `waiting.py` adds threads and timeouts, and `deadlock.py` finds cycles.
+The table is not thread-safe. `lock_manager.py` adds threads and timeouts, and `deadlock.py` finds cycles.
 """
 
 from __future__ import annotations
@@ -65,7 +65,7 @@ _CONFLICTS = tuple(
 )
 """For each mode, this masks the counts of the modes that conflict with it."""
 
-_TOGETHER = (
+_COMBINED_MODES = (
     (_IS, _IX, _S, _SIX, _X),
     (_IX, _IX, _SIX, _SIX, _X),
     (_S, _SIX, _S, _SIX, _X),
@@ -80,14 +80,14 @@ def compatible(one: Mode, other: Mode) -> bool:
     return not _CONFLICTS[one] & _ONE[other]
 
 
-def together(one: Mode, other: Mode) -> Mode:
+def combine_modes(one: Mode, other: Mode) -> Mode:
     """Return the weakest mode that covers both modes."""
-    return _TOGETHER[one][other]
+    return _COMBINED_MODES[one][other]
 
 
 @dataclass(slots=True, eq=False)
-class Holding:
-    """A `Holding` is one owner's lock on one resource, held from Unix time `since`.
+class HeldLock:
+    """A `HeldLock` is one owner's lock on one resource, held from Unix time `since`.
 
     `mode` combines all acquired modes, and `counts` packs how often each was acquired (see `_ONE`).
     """
@@ -123,7 +123,7 @@ class Request:
 class _Entry:
     """An `_Entry` has the holders and wait queue of one resource. `held` counts holders by mode (see `_ONE`)."""
 
-    holders: dict[str, Holding] = field(default_factory=dict)
+    holders: dict[str, HeldLock] = field(default_factory=dict)
     queue: tuple[Request, ...] = ()
     held: int = 0
 
@@ -158,7 +158,7 @@ class LockTable:
 
     def __init__(self) -> None:
         self._entries: dict[Resource, _Entry] = {}
-        self._held: dict[str, dict[Resource, Holding]] = {}
+        self._held: dict[str, dict[Resource, HeldLock]] = {}
         self._waiting: dict[str, list[Request]] = {}
         self._sessions: dict[str, str] = {}
         self._transactions: dict[str, str] = {}
@@ -197,7 +197,7 @@ class LockTable:
         elif entry.queue or entry.held & _CONFLICTS[mode]:
             session = self._sessions.get(owner, owner)
             place = _place(entry, session)
-            if not _may_have(entry, session, mode, entry.queue[:place]):
+            if not _is_grantable(entry, session, mode, entry.queue[:place]):
                 return False
         self._grant(entry, owner, resource, mode, now)
         return True
@@ -220,15 +220,15 @@ class LockTable:
             return []
         entry = self._entries[request.resource]
         entry.dequeue(request)
-        self._waits_no_more(request)
-        return self._serve(request.resource, entry, now)
+        self._remove_waiter(request)
+        return self._grant_waiters(request.resource, entry, now)
 
     def overtake(self, request: Request, now: float = 0.0) -> bool:
         """Grant a waiting request out of turn if no holder conflicts with it. Return whether it was granted."""
         if not self.is_waiting(request):
             return False
         entry = self._entries[request.resource]
-        if not _may_have(entry, request.session, request.mode, ()):
+        if not _is_grantable(entry, request.session, request.mode, ()):
             return False
         entry.dequeue(request)
         self._admit(entry, request, now)
@@ -249,14 +249,14 @@ class LockTable:
         holding.counts -= holding.counts if mode is None else _ONE[mode]
         if holding.counts:
             left = (each for each in Mode if holding.counts & _ANY[each])
-            holding.mode = reduce(together, left)
+            holding.mode = reduce(combine_modes, left)
             entry.held += _ONE[holding.mode]
         else:
             del entry.holders[owner]
             del self._held[owner][resource]
             if not self._held[owner]:
                 del self._held[owner]
-        return self._serve(resource, entry, now)
+        return self._grant_waiters(resource, entry, now)
 
     def release_all(self, owner: str, now: float = 0.0) -> list[Request]:
         """Release all locks of an owner, and unregister it if it is a transaction. Return the granted requests."""
@@ -266,7 +266,7 @@ class LockTable:
             entry.held -= _ONE[holding.mode]
             del entry.holders[owner]
             if entry.queue:
-                granted += self._serve(resource, entry, now)
+                granted += self._grant_waiters(resource, entry, now)
             elif not entry.holders:
                 del self._entries[resource]
         session = self._sessions.pop(owner, None)
@@ -313,11 +313,11 @@ class LockTable:
             if request.session != session
         )
 
-    def blockers(self, request: Request) -> Iterator[Holding | Request]:
+    def blockers(self, request: Request) -> Iterator[HeldLock | Request]:
         """Yield the conflicting holders and earlier requests of other sessions that block a waiting request."""
         entry = self._entries[request.resource]
         ahead = entry.queue[: entry.queue.index(request)]
-        others: list[Holding | Request] = [*entry.holders.values(), *ahead]
+        others: list[HeldLock | Request] = [*entry.holders.values(), *ahead]
         for other in others:
             if other.session != request.session and not compatible(request.mode, other.mode):
                 yield other
@@ -348,7 +348,7 @@ class LockTable:
     def _grant(self, entry: _Entry, owner: str, resource: Resource, mode: Mode, now: float) -> None:
         holding = entry.holders.get(owner)
         if holding is None:
-            holding = Holding(owner, self._sessions.get(owner, owner), mode, 0, now)
+            holding = HeldLock(owner, self._sessions.get(owner, owner), mode, 0, now)
             entry.holders[owner] = holding
             held = self._held.get(owner)
             if held is None:
@@ -356,40 +356,40 @@ class LockTable:
             else:
                 held[resource] = holding
             entry.held += _ONE[mode]
-        elif (both := _TOGETHER[holding.mode][mode]) is not holding.mode:
+        elif (both := _COMBINED_MODES[holding.mode][mode]) is not holding.mode:
             entry.held += _ONE[both] - _ONE[holding.mode]
             holding.mode = both
         holding.counts += _ONE[mode]
 
-    def _serve(self, resource: Resource, entry: _Entry, now: float) -> list[Request]:
+    def _grant_waiters(self, resource: Resource, entry: _Entry, now: float) -> list[Request]:
         """Grant every request that can be granted now, in queue order, and return these requests."""
         granted: list[Request] = []
         ahead: list[Request] = []
         for request in entry.queue:
-            if _may_have(entry, request.session, request.mode, ahead):
+            if _is_grantable(entry, request.session, request.mode, ahead):
                 self._admit(entry, request, now)
                 granted.append(request)
             else:
                 ahead.append(request)
         entry.queue = tuple(ahead)
         if not entry.holders:
-            invariant(not ahead, f"nobody holds {resource}, and somebody waits for it")
+            invariant(not ahead, f"no session waits for {resource} while it is free")
             del self._entries[resource]
         return granted
 
     def _admit(self, entry: _Entry, request: Request, now: float) -> None:
         self._grant(entry, request.owner, request.resource, request.mode, now)
         request.granted = True
-        self._waits_no_more(request)
+        self._remove_waiter(request)
 
-    def _waits_no_more(self, request: Request) -> None:
+    def _remove_waiter(self, request: Request) -> None:
         waits = self._waiting[request.session]
         waits.remove(request)
         if not waits:
             del self._waiting[request.session]
 
 
-def _may_have(entry: _Entry, session: str, mode: Mode, ahead: Sequence[Request]) -> bool:
+def _is_grantable(entry: _Entry, session: str, mode: Mode, ahead: Sequence[Request]) -> bool:
     """Return whether a lock conflicts with neither the holders nor the requests `ahead` of it."""
     conflicts = _CONFLICTS[mode]
     if entry.held & conflicts and (entry.held - entry.held_by(session)) & conflicts:

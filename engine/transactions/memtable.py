@@ -81,7 +81,7 @@ class Memtable:
         with self._lock:
             return self._active.is_empty and self._frozen is None
 
-    def is_held_up(self) -> bool:
+    def is_flush_blocked(self) -> bool:
         """Return whether a flush would wait for a pin, and if so record that a flush was needed."""
         is_held_up = not self._unpinned.is_set() and not self.is_empty
         self.was_wanted |= is_held_up
@@ -189,7 +189,7 @@ class Memtable:
 
     def wait_for_pin(self) -> None:
         """Wait until the pin ends, if one is keeping writes from being flushed."""
-        if self.is_held_up():
+        if self.is_flush_blocked():
             self._unpinned.wait()
 
     def wait_for_flush(self) -> None:
@@ -206,7 +206,7 @@ class Memtable:
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
         try:
-            self._memory.insist(partial(self._commit, writes, sequence))
+            self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
             raise OperationalError(
                 f"could not make committed rows visible on {shard.alias(self._number)}: {error.message}",
@@ -221,14 +221,18 @@ class Memtable:
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
         number, is_retry, self._was_tried = self._number, self._was_tried, True
-        with interruption.undisturbed(), self._key_maps.connect() as connection, self.cache.changing(writes):
+        with (
+            interruption.uninterruptible(),
+            self._key_maps.connect() as connection,
+            self.cache.changing(writes),
+        ):
             # An interrupt may have come just after the COMMIT of the last attempt.
             if not is_retry or shard.last_applied(connection, number) < sequence:
                 keyed = KeyedWrites(self._key_maps, connection)
                 keyed.begin()
                 for operation in writes.batched(number):
                     keyed.apply(operation)
-                shard.note_applied(connection, number, sequence)
+                shard.record_applied(connection, number, sequence)
                 if not self._has_log:
                     # Without a WAL, no checkpoint does this.
                     shard.forget_applied(connection, number, sequence)

@@ -76,11 +76,11 @@ class PinnedParts:
     def store(self) -> None:
         """Insert the rows of all pinned transactions. Raises errors.Error, leaving the remainder pinned."""
         for transaction, pinned in list(self._pinned.items()):
-            self._memory.insist(partial(self._insert, pinned))
+            self._memory.run_with_reserve(partial(self._insert, pinned))
             self.remove(transaction)
 
     def _insert(self, pinned: _Pinned) -> None:
-        with interruption.undisturbed(), closing(duck.cursor(self._instance)) as connection:
+        with interruption.uninterruptible(), closing(duck.cursor(self._instance)) as connection:
             duck.begin(connection)
             for insert in pinned.parts.inserts(pinned.bodies()):
                 duck.execute(connection, insert.sql, insert.parameters)

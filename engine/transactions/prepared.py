@@ -22,7 +22,8 @@ The head and small operations are written as a write set. If the transaction its
 DuckDB too, and its rows usually cancel out in the memtable.
 
 A prepared transaction holds its locks for as long as it exists, whichever process manages them.
-`gateway/connections/preparing.py` runs the two commits, and `commands/transactions.py` decides who may end it.
+`gateway/connections/prepared_transactions.py` runs the two commits, and `commands/transactions.py` decides who may end
+it.
 """
 
 from __future__ import annotations
@@ -53,12 +54,12 @@ from .write_set import RowLayout, WriteSet
 from .writer import LARGE_BYTES, ShardWriter
 
 if TYPE_CHECKING:
+    from .lock_manager import Locks
     from .pinned_parts import Bodies
     from .staged_writes import StagedWrites
-    from .waiting import Locks
 
 NAME_BYTES_MAX = 199
-ON_MOST_NODES = "semi sync (1)"
+MAJORITY_MODE = "semi sync (1)"
 """Both commits use this replication mode, because the coordinator of a distributed transaction relies on them."""
 _BY_VALUE, _BY_REFERENCE = 1, 2
 """These are the format versions of a head."""
@@ -158,7 +159,7 @@ class PreparedTransactions:
         """This lock is held while the ownership of a prepared transaction's locks changes."""
         self._tables: set[int] = set()
         """These shards are known to have the table `duckraft.prepared`."""
-        self._making = threading.Lock()
+        self._create_lock = threading.Lock()
         self.may_log_once: Callable[[], bool] = lambda: True
         """This returns whether every node can replay transactions that are logged by reference."""
 
@@ -213,7 +214,7 @@ class PreparedTransactions:
         if self.has_tables(numbers):
             yield ()
             return
-        with self._making:  # DuckDB lets only one of several concurrent transactions create the table.
+        with self._create_lock:  # DuckDB lets only one of several concurrent transactions create the table.
             yield set(numbers) - self._tables
             self._tables.update(numbers)
 
@@ -221,7 +222,7 @@ class PreparedTransactions:
         """Mark a transaction as prepared."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
-                _settle(prepared, head)
+                _mark_prepared(prepared, head)
 
     def give_up(self, prepared: Prepared) -> None:
         """Release a transaction whose PREPARE seems to have failed, unless `load` has since found it prepared."""
@@ -229,7 +230,7 @@ class PreparedTransactions:
             if prepared.head is None:
                 if self._known.get(prepared.name) is prepared:
                     del self._known[prepared.name]
-                self._let_go(prepared.transaction)
+                self._release(prepared.transaction)
 
     @property
     def names(self) -> Sequence[str]:
@@ -267,7 +268,7 @@ class PreparedTransactions:
                     hint="It may already have been committed or rolled back.",
                 )
             if found.is_lost:
-                raise _is_changing(name)
+                raise _unresolved_error(name)
             if found.is_ending:
                 raise OperationalError(
                     f'prepared transaction with identifier "{name}" is busy',
@@ -287,7 +288,7 @@ class PreparedTransactions:
         """Raise errors.Error unless a transaction that was just found may be ended."""
         found = self._known.get(name)
         if found is None or found.head is None:
-            raise _is_changing(public_name(name))
+            raise _unresolved_error(public_name(name))
         if not may_end(found.head.owner):
             raise ProgrammingError(
                 "permission denied to finish prepared transaction",
@@ -299,14 +300,14 @@ class PreparedTransactions:
         """Raise OperationalError if the transaction's locks have moved to another node, or were reloaded here."""
         with self._guard:
             if self._known.get(prepared.name) is not prepared:
-                raise _is_changing(prepared.name)
+                raise _unresolved_error(prepared.name)
 
     def end(self, prepared: Prepared) -> None:
         """Forget a transaction whose rows have been deleted, and release its locks."""
         with self._guard:
             if self._known.get(prepared.name) is prepared:
                 del self._known[prepared.name]
-                self._let_go(prepared.transaction)
+                self._release(prepared.transaction)
 
     # Taking over
 
@@ -342,7 +343,9 @@ class PreparedTransactions:
             self._active[one.id] = one
             self._locks.enlist(one.id, one.session)
         known.write_sets = None
-        _settle(known, head)  # If it was already known, its session is about to learn that it is prepared.
+        _mark_prepared(
+            known, head
+        )  # If it was already known, its session is about to learn that it is prepared.
         for resource, mode in (*head.locks, *_missing_table_locks(head)):
             self._locks.acquire(head.transaction, resource, mode, wait="nowait")
 
@@ -358,9 +361,9 @@ class PreparedTransactions:
                 prepared.is_lost = True
             else:
                 del self._known[prepared.name]
-                self._let_go(prepared.transaction)
+                self._release(prepared.transaction)
 
-    def _let_go(self, transaction: Transaction) -> None:
+    def _release(self, transaction: Transaction) -> None:
         # Discard the staged writes first, or they would conflict with the next holder of the locks.
         self._staged.discard(transaction.id)
         transaction.state = State.ENDED
@@ -381,7 +384,7 @@ def _session(name: str) -> str:
     return f"prepared {name}"
 
 
-def _settle(prepared: Prepared, head: Head) -> None:
+def _mark_prepared(prepared: Prepared, head: Head) -> None:
     prepared.head = head
     transaction = prepared.transaction
     transaction.statement = f"PREPARE TRANSACTION {quote_string(public_name(head.name))}"
@@ -479,7 +482,7 @@ def operations(
             found = head.known or parts.read(writers[head.home].connection)
             yield from (one for one in found if one[0] in shards)
     except MissingPartError as error:
-        raise _is_changing(head.name) from error
+        raise _unresolved_error(head.name) from error
 
 
 def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
@@ -488,11 +491,11 @@ def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
         writer = writers[number]
         deleted = writer.execute(f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
         if duck.guarded(deleted.fetchone) == (0,) and number == head.home:
-            raise _is_changing(head.name)
+            raise _unresolved_error(head.name)
         writer.on_applied = partial(writer.store.pinned.remove, head.transaction)
 
 
-def _is_changing(name: str) -> OperationalError:
+def _unresolved_error(name: str) -> OperationalError:
     """Return the error for a transaction that another node or attempt may have ended. The next primary resolves it."""
     return OperationalError(
         f'the outcome of prepared transaction "{name}" is still being resolved',

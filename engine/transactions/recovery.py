@@ -115,7 +115,7 @@ class _Replay:
         self._connection = connection
         self._batch: list[Commit] = []
         self._batch_bytes = 0
-        settings.settle(connection)
+        settings.apply_baseline(connection)
         shard.use(connection, store.number)
 
     def add(self, commit: Commit) -> None:
@@ -133,7 +133,7 @@ class _Replay:
 
     def _apply(self, batch: Sequence[Commit]) -> None:
         try:
-            self._memory.insist(partial(self._commit, batch))
+            self._memory.run_with_reserve(partial(self._commit, batch))
         except Error as error:
             if error.sqlstate[:2] in _NOT_THE_RECORDS_FAULT or error.sqlstate == "XX000":
                 raise
@@ -156,7 +156,7 @@ class _Replay:
             self._roll_back()
             for index in refusing:
                 duck.execute(self._connection, f"DROP INDEX IF EXISTS {index.qualified}")
-            self._memory.insist(partial(self._commit, batch, refusing))
+            self._memory.run_with_reserve(partial(self._commit, batch, refusing))
         except Error:
             return False
         self.dropped += refusing
@@ -187,4 +187,4 @@ class _Replay:
     def _roll_back(self) -> None:
         with suppress(Error):  # A failed COMMIT has already ended the transaction.
             duck.clean_up(self._connection, "ROLLBACK")
-        settings.settle(self._connection)
+        settings.apply_baseline(self._connection)

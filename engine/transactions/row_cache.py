@@ -163,7 +163,7 @@ class RowCache:
         with self._lock:
             table = self._count_miss(layout)
             generation = self._generation
-            is_whole = type(key[-1]) is int and (expects_neighbors or self._page_pays(table, name))
+            is_whole = type(key[-1]) is int and (expects_neighbors or self._should_read_page(table, name))
             numbers = self._pages_to_read(table, name[1]) if is_whole else range(0)
         began_s = self._clock()
         if is_whole:
@@ -268,7 +268,7 @@ class RowCache:
         self._tables[name[0]].pages.add(name[1])
         return self._pages.setdefault(name, _Page())
 
-    def _page_pays(self, table: _Table, name: tuple[str, Key]) -> bool:
+    def _should_read_page(self, table: _Table, name: tuple[str, Key]) -> bool:
         """Return whether to read a whole page: it is cheap and fits, or its single rows have already cost as much."""
         row_s, page_s = table.cost_s
         if (

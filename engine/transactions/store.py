@@ -40,15 +40,15 @@ CHECKPOINT_BYTES = 64 << 20
 CHECKPOINT_ENTRIES = 100_000
 """A checkpoint is due once this much has been logged since the last one, which takes a few seconds to replay."""
 
-_AGAIN_PART = 16
+_RETRY_DIVISOR = 16
 """A failed checkpoint is retried after the checkpoint interval divided by this."""
 
-_INDEX_PART = 64
+_INDEX_DIVISOR = 64
 """The interval is divided by this while indexes exceed the memory limit, as a checkpoint frees their blocks."""
 _MOST_DOUBLINGS = 4
 
-KEPT_TEXTS = 128
-LONGEST_KEPT_TEXT = 8192
+STATEMENT_CACHE_SIZE = 128
+MAX_CACHED_SQL_LENGTH = 8192
 """These limit the number of cached parsed statements, and the length of each in characters."""
 
 
@@ -92,7 +92,7 @@ class ShardStore:
         """The sequence of the last commit that counts as visible: in DuckDB, in the memtable, or after a restart."""
         self.memory = memory
         self._staged = staged
-        self._statements: BoundedCache[str, duck.Statement | None] = BoundedCache(KEPT_TEXTS)
+        self._statements: BoundedCache[str, duck.Statement | None] = BoundedCache(STATEMENT_CACHE_SIZE)
         self._due_bytes = CHECKPOINT_BYTES
         self._due_sequence = CHECKPOINT_ENTRIES if log is None else log.last_sequence + CHECKPOINT_ENTRIES
         self._failed_checkpoints = 0
@@ -118,7 +118,7 @@ class ShardStore:
         """Read the last applied sequence number from the shard's file. Raises errors.Error."""
         self.applied = shard.last_applied(self._instance, self.number)
 
-    def begin_log_anew(self) -> None:
+    def reset_log_position(self) -> None:
         """Clear the applied position of a copied shard file that starts a new WAL. Raises errors.Error."""
         shard.forget_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
 
@@ -157,7 +157,7 @@ class ShardStore:
             raise InternalError("an in-memory shard has no WAL")
         return self.log.append(kind, transaction, body)
 
-    def keep_log(self, transaction: str) -> None:
+    def retain_log(self, transaction: str) -> None:
         """Register a transaction that is about to log operations, which the WAL retains until it ends."""
         self.uncommitted.add(transaction)
 
@@ -187,7 +187,11 @@ class ShardStore:
             return
         try:
             self.memtable.flush()  # This rarely has work, since the commit flushed before it was logged.
-            with interruption.undisturbed(), self.memtable.cache.changing(None, tables), keyed.committing():
+            with (
+                interruption.uninterruptible(),
+                self.memtable.cache.changing(None, tables),
+                keyed.committing(),
+            ):
                 if staged is not None:
                     self._execute(staged, "COMMIT")
                 self._execute(keyed.connection, "COMMIT")
@@ -262,11 +266,11 @@ class ShardStore:
                 self.log.prepare_checkpoint()
             self.pinned.store()
             with (
-                interruption.undisturbed(),
+                interruption.uninterruptible(),
                 self.memory.reserve(is_long=True, failures=self._failed_checkpoints),
             ):
                 if self.log is not None:
-                    self._note(connection)
+                    self._store_applied(connection)
                 with (
                     self.memtable.pinned(),
                     nullcontext() if is_exclusive else self.mutex.admitting_write_sets(),
@@ -294,11 +298,11 @@ class ShardStore:
             crashpoints.reach("log-truncated")
         return True
 
-    def _note(self, connection: duck.Connection) -> None:
+    def _store_applied(self, connection: duck.Connection) -> None:
         """Store the last applied sequence number in the shard before its file is written. Raises errors.Error."""
         # Avoid dirtying a file that is otherwise unchanged.
         if shard.last_applied(connection, self.number) != self.applied:
-            shard.note_applied(connection, self.number, self.applied)
+            shard.record_applied(connection, self.number, self.applied)
         shard.forget_applied(connection, self.number, self.applied)
 
     @property
@@ -307,7 +311,7 @@ class ShardStore:
         log, due_bytes = self.log, self._due_bytes
         # This does not apply just after a failed checkpoint.
         if self.memory.has_outgrown_indexes and due_bytes == CHECKPOINT_BYTES:
-            due_bytes //= _INDEX_PART
+            due_bytes //= _INDEX_DIVISOR
         if log is None or (log.size_bytes < due_bytes and log.last_sequence < self._due_sequence):
             return False
         return not self._staged.defers_checkpoint()
@@ -316,7 +320,7 @@ class ShardStore:
         """Write an automatic checkpoint; one that fails is due again soon. The caller holds `mutex`."""
         if self.log is not None:
             self.checkpoint_tried_at = self.log.last_sequence
-            self._postpone_checkpoint(self.log.size_bytes, self.log.last_sequence, _AGAIN_PART)
+            self._postpone_checkpoint(self.log.size_bytes, self.log.last_sequence, _RETRY_DIVISOR)
             with suppress(Error):
                 self._checkpoint()
 
@@ -332,7 +336,7 @@ class ShardStore:
             raise OperationalError(f"a prepared transaction of {shard.alias(self.number)} is only in the WAL")
         if self.log is not None:
             with self.mutex:  # Include any commit that is in progress.
-                self._note(self._instance)
+                self._store_applied(self._instance)
 
     def keep(self, rows: WriteSet, sequence: int) -> None:
         """Add the rows of WAL record `sequence` to the memtable. Call this in WAL order, inside the gate."""
@@ -349,6 +353,6 @@ class ShardStore:
         if (known := self._statements.get(sql)) is not None:
             return known
         statement = duck.parse(connection, sql)
-        if len(sql) <= LONGEST_KEPT_TEXT:
+        if len(sql) <= MAX_CACHED_SQL_LENGTH:
             self._statements[sql] = statement
         return statement

@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Protocol
 
 from .. import interruption
 from ..catalog.model import REFERENCE_SHARD, Catalog, Table
-from ..catalog.standby import takes_no_changes
+from ..catalog.standby import standby_write_error
 from ..errors import Error, OperationalError, SerializationError
 from ..parser.isolation import Isolation
 from ..retry import until
@@ -26,22 +26,22 @@ from ..storage import duck
 from ..storage.memory_budget import MemoryBudget
 from ..storage.shard import alias
 from ..tasks import BLOCKING, Task, complete
-from ..threads import meanwhile
+from ..threads import run_in_background
 from .commit import CommitPipeline
-from .commit_holds import CommitHolds
+from .commit_pauses import CommitPauses
 from .expression_indexes import ExpressionIndex, check_new_rows
 from .failures import MemtablePinnedError
 from .gate import CommitGate
 from .ids import TransactionIds
+from .lock_manager import Locks, WaitPolicy
 from .locks import Mode, Resource, rows_on
-from .lull import Lulls
 from .prepared import PreparedTransactions
+from .quiesce import Quiescer
 from .rowid_pins import RowidPins
 from .snapshots import Snapshots
 from .staged_writes import StagedWrites
 from .supervisor import Supervisor, outcome_unknown
 from .transaction import State, Transaction
-from .waiting import IfTaken, Locks
 from .watches import Watches
 
 if TYPE_CHECKING:
@@ -57,13 +57,13 @@ CHECKPOINT_WAIT_S = 5.0
 DDL_WAIT_S = 1.0
 """Internal DDL, which no user has requested, waits this long for the catalog lock."""
 
-_CHECKPOINT_AGAIN_S = 0.01
+_CHECKPOINT_RETRY_S = 0.01
 _QUIET_S = 0.25
 """A distributed query that is still blocked in another group retries sooner than this."""
 
 CATALOG = ("catalog",)
 """Every transaction with table locks shares this resource. A change that can affect any table locks it exclusively."""
-DEFINITIONS = ("definitions",)
+DDL_RESOURCE = ("definitions",)
 """A transaction locks this resource from its first DDL until it ends, so only one runs DDL at a time."""
 
 STANDBY = "standby"
@@ -104,9 +104,9 @@ class Transactions:
     ) -> None:
         self.supervisor = Supervisor()
         self.memory = memory or MemoryBudget()
-        self.gate = CommitGate(self.show, self.show, self.is_held_up)
-        self.holds = CommitHolds()
-        self.lulls = Lulls()
+        self.gate = CommitGate(self.show, self.show, self.is_flush_blocked)
+        self.holds = CommitPauses()
+        self.quiescer = Quiescer()
         self.locks = Locks(statement)
         self.snapshots = Snapshots()
         self.watches = Watches()
@@ -138,7 +138,7 @@ class Transactions:
         """This commits or rolls back transactional DDL. It is None until there has been any."""
         self.closed_tables: Callable[[], Set[tuple[str, str]]] = frozenset
         """This returns the keys of the tables that expose uncommitted changes."""
-        self.is_defining: Callable[[], bool] = lambda: False
+        self.is_running_ddl: Callable[[], bool] = lambda: False
         """This returns whether the calling thread is running DDL."""
         self.is_standby: Callable[[], bool] = lambda: False
         self.has_subscribers: Callable[[], bool] = lambda: False
@@ -200,11 +200,11 @@ class Transactions:
                 self.supervisor.check()
                 store.memtable.flush(waits=False)
 
-    def is_held_up(self, numbers: Collection[int] | None = None) -> bool:
+    def is_flush_blocked(self, numbers: Collection[int] | None = None) -> bool:
         """Return whether `show` would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
         return any(
-            self.stores[one].memtable.is_held_up()
+            self.stores[one].memtable.is_flush_blocked()
             for one in (list(self.stores) if numbers is None else numbers)
         )
 
@@ -226,7 +226,7 @@ class Transactions:
                         memtable.wait_for_pin()
                     memtable.wait_for_flush()  # Otherwise all commits would wait for it.
                 last = gate.enter_context(self.gate.snapshot(()))
-                if not (waits and self.is_held_up(shards)):
+                if not (waits and self.is_flush_blocked(shards)):
                     break
                 gate.close()
             unflushed = {}
@@ -236,7 +236,7 @@ class Transactions:
                         unflushed[number] = writes
                 gate.close()
                 for memtable in needed[1:]:  # What fails in these threads is tried again below.
-                    meanwhile(memtable.write_frozen, "duckraft-flush")
+                    run_in_background(memtable.write_frozen, "duckraft-flush")
                 for memtable in needed:
                     memtable.write_frozen()
             yield last, unflushed
@@ -257,7 +257,7 @@ class Transactions:
             if store.log is None:
                 self.checkpoint_shard(store, is_urgent=True)
             elif not until(
-                partial(self.checkpoint_shard, store, is_urgent=True), CHECKPOINT_WAIT_S, _CHECKPOINT_AGAIN_S
+                partial(self.checkpoint_shard, store, is_urgent=True), CHECKPOINT_WAIT_S, _CHECKPOINT_RETRY_S
             ):
                 raise OperationalError(
                     f"cannot checkpoint {alias(store.number)}: open transactions have uncommitted writes "
@@ -280,7 +280,7 @@ class Transactions:
             ended_s = time.monotonic()
             while time.monotonic() < min(2 * ended_s - began_s, max(ended_s, self._snapshot_s) + _QUIET_S):
                 interruption.check()
-                time.sleep(_CHECKPOINT_AGAIN_S)
+                time.sleep(_CHECKPOINT_RETRY_S)
         return is_written
 
     def begin(
@@ -298,7 +298,7 @@ class Transactions:
         Pass `waits=False` if open transactions may be waiting for this one.
         """
         if waits and not read_only:
-            self.lulls.wait()
+            self.quiescer.wait()
         transaction = Transaction(
             self._ids.next(), session, isolation, read_only, implicit, statement=statement
         )
@@ -319,18 +319,20 @@ class Transactions:
         """Record that DDL has changed these objects, which the snapshots of other transactions must not use."""
         self.schema_changes += 1
         for transaction in list(self.active.values()):
-            is_author = transaction is author or self.locks.holds(transaction.id, DEFINITIONS, Mode.EXCLUSIVE)
+            is_author = transaction is author or self.locks.holds(
+                transaction.id, DDL_RESOURCE, Mode.EXCLUSIVE
+            )
             if (redefined := transaction.redefined) is not None and not is_author:
                 redefined.update(keys)
 
-    def check_takes_changes(self, transaction: Transaction) -> None:
+    def check_accepts_writes(self, transaction: Transaction) -> None:
         """Raise OperationalError (25006) on a standby, unless the transaction replays a commit of its source."""
         if self.is_standby() and transaction.session != STANDBY:
-            raise takes_no_changes()
+            raise standby_write_error()
 
     def admit_writer(self, transaction: Transaction, number: int) -> None:
         """Let a transaction begin to write a shard in DuckDB, which may wait for compaction. Raises errors.Error."""
-        self.check_takes_changes(transaction)
+        self.check_accepts_writes(transaction)
         self.pins.pin(transaction, (number,))
 
     def lock(
@@ -342,7 +344,7 @@ class Transactions:
         *,
         shared: bool = False,
         timeout_s: float | None = None,
-        wait: IfTaken = "wait",
+        wait: WaitPolicy = "wait",
     ) -> bool:
         """Lock a key of a table's shard, or for None all rows there, until the transaction ends.
 
@@ -351,7 +353,7 @@ class Transactions:
         OperationalError if the shard rejects writes.
         """
         if not shared:
-            self.check_takes_changes(transaction)
+            self.check_accepts_writes(transaction)
         whole = rows_of(table, shard)
         owner = transaction.id
         for resource, mode in _parts(whole, key, shared=shared):
@@ -359,7 +361,7 @@ class Transactions:
                 return False
         self.stores[shard].check()
         if transaction.snapshot is not None and self.snapshots.is_stale(transaction.snapshot, whole, key):
-            raise _not_seen(table)
+            raise _concurrent_update_error(table)
         if not shared:
             transaction.locked.append((whole, key))
             transaction.modes.add(table.replication)
@@ -375,7 +377,7 @@ class Transactions:
         if not shared:
             transaction.locked.remove((whole, key))
 
-    def binds(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
+    def is_tied_to_node(self, transaction: Transaction, *, counts_advisory: bool = True) -> bool:
         """Return whether a transaction has writes or locks that tie it to the node on which it began."""
         return bool(transaction.writers or transaction.write_sets or transaction.defines) or any(
             not is_table_lock(resource) and (counts_advisory or resource[0] != "advisory")
@@ -400,7 +402,7 @@ class Transactions:
                     )
             if writers:
                 self.supervisor.check(transaction.generation)
-                self.check_takes_changes(transaction)
+                self.check_accepts_writes(transaction)
                 if indexes := self.indexes_written(transaction):
                     yield BLOCKING
                     check_new_rows(transaction.writers, indexes)
@@ -431,7 +433,7 @@ class Transactions:
                         self._checkpoint_automatically(self.local_wal, writer.store)
         finally:
             self._end(transaction)
-        if writers and transaction.implicit and self.supervisor.is_down and self.is_defining():
+        if writers and transaction.implicit and self.supervisor.is_down and self.is_running_ddl():
             raise outcome_unknown()  # The next step of the DDL would work on shards that lack this one.
         for writer in writers:
             if writer.store.memtable.is_flush_due:
@@ -547,7 +549,7 @@ def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple
     return [(whole, Mode.INTENTION_SHARED if shared else Mode.INTENTION_EXCLUSIVE), ((whole, key), mode)]
 
 
-def _not_seen(table: Table) -> SerializationError:
+def _concurrent_update_error(table: Table) -> SerializationError:
     return SerializationError(
         f'could not serialize access due to concurrent update of table "{table.name}"',
         hint="Retry the transaction.",

@@ -14,7 +14,7 @@ from typing import cast
 
 from .snapshots import Locked
 
-MOST_KEYS = 200_000
+MAX_KEYS = 200_000
 """Beyond this many keys, all keys are reported as written, because comparing all rows is then faster."""
 
 
@@ -40,7 +40,7 @@ class Watch:
                 continue
             with self._lock:
                 keys = self._written.setdefault(number, set())
-                if keys is None or key is None or len(keys) >= MOST_KEYS:
+                if keys is None or key is None or len(keys) >= MAX_KEYS:
                     self._written[number] = None
                 else:
                     keys.add(key)

@@ -126,7 +126,7 @@ class ShardWriter:
     def log_pending(self) -> None:
         """Append the pending operations to the WAL ahead of the commit. Raises errors.Error."""
         if self.store.log is not None:
-            self.store.keep_log(self.transaction)  # First: a checkpoint may come in between.
+            self.store.retain_log(self.transaction)  # First: a checkpoint may come in between.
             body = encode(self._pending)
             self._logged.append(self.store.append(EntryKind.OPERATIONS, self.transaction, body))
             self._logged_count += len(self._pending)

@@ -8,10 +8,10 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from duckraft.engine.errors import InterfaceError, OperationalError
-from duckraft.engine.forking import stays_here
+from duckraft.engine.forking import guard_against_fork
 
+from .connector import RemoteConnector
 from .login import PASSWORD_NEEDED, log_in_anywhere
-from .reach import Reach
 from .session import RemoteSession
 from .target import Target
 from .wire import Wire
@@ -28,7 +28,7 @@ class RemoteDatabase:
         self._sessions: weakref.WeakSet[RemoteSession] = weakref.WeakSet()
         self._closed = False
         self._lock = threading.Lock()
-        stays_here(self)
+        guard_against_fork(self)
 
     @property
     def url(self) -> str:
@@ -50,9 +50,9 @@ class RemoteDatabase:
             self._sessions.add(session)
         return session
 
-    def reach(self) -> Reach:
+    def reach(self) -> RemoteConnector:
         """Return a picklable connector with which other processes can open equivalent sessions."""
-        return Reach(self._target)
+        return RemoteConnector(self._target)
 
     def use_password(self, password: str) -> None:
         """Use a changed password for future logins."""

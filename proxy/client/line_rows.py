@@ -150,11 +150,11 @@ class LineRows:
             self.drain()
             raise QueryCanceledError("canceling statement due to user request")
 
-    def _fetch(self, wishes: dict[str, Any]) -> Any:
+    def _fetch(self, options: dict[str, Any]) -> Any:
         """Request the rows that the server is holding, and return their header."""
         self._check_is_current()
         self._is_held = False
-        self._session._send(self._session._request_line({"fetch": True, **wishes}, self._id))
+        self._session._send(self._session._request_line({"fetch": True, **options}, self._id))
         return self._line()
 
     def _line(self, *, skips_rows: bool = False) -> Any:

@@ -103,30 +103,34 @@ def read(wire: Wire) -> dict[str, Any]:
     return reply
 
 
-def error_of(told: dict[str, Any]) -> Error:
+def error_of(fields: dict[str, Any]) -> Error:
     """Convert an error reply to the exception that an embedded database would raise."""
-    kind = getattr(errors, str(told.get("class")), errors.DatabaseError)
+    kind = getattr(errors, str(fields.get("class")), errors.DatabaseError)
     if not (isinstance(kind, type) and issubclass(kind, Error)):
         kind = errors.DatabaseError
     return kind(
-        str(told.get("message", "")),
-        sqlstate=told.get("sqlstate"),
-        hint=told.get("hint"),
-        detail=told.get("detail"),
-        position=told.get("position"),
-        retryable=told.get("retryable"),
-        outcome_known=bool(told.get("outcome_known", True)),
-        violated=_violated(told.get("violated")),
+        str(fields.get("message", "")),
+        sqlstate=fields.get("sqlstate"),
+        hint=fields.get("hint"),
+        detail=fields.get("detail"),
+        position=fields.get("position"),
+        retryable=fields.get("retryable"),
+        outcome_known=bool(fields.get("outcome_known", True)),
+        violated=_violated(fields.get("violated")),
     ).because(
-        next((one for one in errors.Reason if one == told.get("reason")), None), told.get("catalog_version")
+        next((one for one in errors.Reason if one == fields.get("reason")), None),
+        fields.get("catalog_version"),
     )
 
 
-def _violated(told: Any) -> errors.Violated | None:
-    if not isinstance(told, dict):
+def _violated(fields: Any) -> errors.Violated | None:
+    if not isinstance(fields, dict):
         return None
     return errors.Violated(
-        str(told.get("schema", "")), str(told.get("table", "")), told.get("constraint"), told.get("column")
+        str(fields.get("schema", "")),
+        str(fields.get("table", "")),
+        fields.get("constraint"),
+        fields.get("column"),
     )
 
 

@@ -83,7 +83,7 @@ class RemoteSession:
         """This is the Unix time at which that statement began."""
         self.transaction_state = "none"
         """This is the state of the explicit transaction: `none`, `open` or `failed`."""
-        forking.stays_here(self, RemoteSession._leave_result)
+        forking.guard_against_fork(self, RemoteSession._leave_result)
 
     def execute(
         self,
@@ -101,7 +101,7 @@ class RemoteSession:
 
         Raises errors.Error. A lost connection raises OperationalError 08006 with `outcome_known` false.
         """
-        request = {**self._wishes(arrow), "sql": single_statement(sql) if ";" in sql else sql}
+        request = {**self._format_options(arrow), "sql": single_statement(sql) if ";" in sql else sql}
         if parameters is not None:
             request["params"] = described_parameters(parameters)
         return complete(self._round_trip(request, sql, rows))
@@ -153,7 +153,7 @@ class RemoteSession:
             request["frames"] = True
         return json.dumps(request).encode() + b"\n"
 
-    def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
+    def _format_options(self, arrow: WantsArrow | None) -> dict[str, Any]:
         """Return the request fields that select the result format."""
         if arrow in (always, exactly):
             return {"arrow": LOSSLESS if arrow == exactly else PLAIN, "exact": True}
@@ -287,7 +287,7 @@ class RemoteSession:
         """Detach the open result in a forked child, because its rows go to the parent."""
         result = self._open() if self._open is not None else None
         if result is not None:
-            forking.leave(result)
+            forking.disable_inherited(result)
 
     def __enter__(self) -> RemoteSession:
         return self
@@ -300,7 +300,7 @@ class RemoteSession:
         if "columns" not in reply:
             rows = self._ended(reply)
             return Result((), str(reply["end"]["tag"]), rowcount=-1 if rows is None else rows)
-        self._note(reply)
+        self._collect_notices(reply)
         columns = tuple(Column(one["name"], one["type"]) for one in reply["columns"])
         result = self._streamed(reply, columns)
         self._open = weakref.ref(result)
@@ -334,13 +334,13 @@ class RemoteSession:
             raise self._broken("unexpected response")
         self._running = self._rows = None
         self.transaction_state = str(end["transaction"])
-        self._note(end)
+        self._collect_notices(end)
         rows = end.get("rows")
         return None if rows is None else int(rows)
 
-    def _note(self, told: dict[str, Any]) -> None:
+    def _collect_notices(self, fields: dict[str, Any]) -> None:
         """Collect the notices of a header or `end` reply, ignoring fields that newer servers may add."""
-        for one in told.get("notices", ()):
+        for one in fields.get("notices", ()):
             severity: Literal["NOTICE", "WARNING"] = (
                 "WARNING" if one.get("severity") == "WARNING" else "NOTICE"
             )
@@ -351,7 +351,7 @@ class RemoteSession:
     def set_aside(self) -> None:
         """Buffer or discard the pending replies of earlier statements, so that a new request can be sent."""
         while self._unread is not None:
-            self._pass_over(self._unread)
+            self._skip_reply(self._unread)
         rows, result = self._rows, self._open() if self._open is not None else None
         if rows is None:
             return
@@ -363,7 +363,7 @@ class RemoteSession:
                 return
         rows.drain()
 
-    def _pass_over(self, identifier: int) -> None:
+    def _skip_reply(self, identifier: int) -> None:
         """Read and discard one line of an abandoned request's reply."""
         try:
             reply = self._read(skips_rows=True)
@@ -403,12 +403,12 @@ class RemoteSession:
         except ValueError as error:
             raise self._broken(f"could not parse a response: {error}") from None
         if isinstance(reply, dict) and "error" in reply:
-            told = reply["error"]
+            fields = reply["error"]
             if "id" not in reply:
                 self.close()  # An error without an ID means that the server is disconnecting.
             self._running = self._rows = None
-            self.transaction_state = told.get("transaction", self.transaction_state)
-            raise error_of(told)
+            self.transaction_state = fields.get("transaction", self.transaction_state)
+            raise error_of(fields)
         return reply
 
     def _send(self, line: bytes, *more: Piece) -> None:

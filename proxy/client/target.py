@@ -30,7 +30,7 @@ from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.storage.text_files.small import read_small
+from duckraft.engine.storage.text_files.small_files import read_small
 
 SCHEME = "duckraft://"
 DEFAULT_PORT = 5433
@@ -76,9 +76,9 @@ class Target:
             start, places, end = _AROUND_HOSTS.split(url)[1:4]
             first, *others = places.split(",")
             parts = urlsplit(start + first + end)
-            behind = 0 if url.startswith(SCHEME) else 1
-            port = _port(parts.port, behind)
-            further = tuple(_host_and_port(other, behind) for other in others)
+            port_offset = 0 if url.startswith(SCHEME) else 1
+            port = _port(parts.port, port_offset)
+            further = tuple(_host_and_port(other, port_offset) for other in others)
         except ValueError as error:
             raise _malformed(str(error)) from None
         if not is_url(url):
@@ -137,8 +137,8 @@ class Target:
         return given if given is not None else self._password_in_file()
 
     def _password_in_file(self) -> str | None:
-        told = os.environ.get("DUCKRAFT_PASSFILE")
-        path = Path(told) if told else Path.home() / ".duckraftpass"
+        configured = os.environ.get("DUCKRAFT_PASSFILE")
+        path = Path(configured) if configured else Path.home() / ".duckraftpass"
         try:
             check_private(path, "the password file")
             lines = read_small(path).splitlines()
@@ -232,28 +232,28 @@ def _password_in(line: str, wanted: tuple[str, ...]) -> str | None:
             return None
         fields.append(found[1])
         at = found.end()
-    fits = all(given == "*" or _plain(given) == one for given, one in zip(fields, wanted, strict=True))
-    return _plain(line[at:]) if fits else None
+    fits = all(given == "*" or _unescape(given) == one for given, one in zip(fields, wanted, strict=True))
+    return _unescape(line[at:]) if fits else None
 
 
-def _plain(text: str) -> str:
+def _unescape(text: str) -> str:
     return re.sub(r"\\(.)", r"\1", text)
 
 
-def _port(given: int | None, behind: int) -> int:
+def _port(given: int | None, port_offset: int) -> int:
     """Return the line protocol's port: the default, or the given port plus an offset. Raises ValueError."""
-    port = DEFAULT_PORT if given is None else given + behind
+    port = DEFAULT_PORT if given is None else given + port_offset
     if port > 65_535:
         raise ValueError(f"there is no valid port after {given}")
     return port
 
 
-def _host_and_port(place: str, behind: int) -> tuple[str, int]:
+def _host_and_port(place: str, port_offset: int) -> tuple[str, int]:
     """Parse `HOST[:PORT]`. Raises ValueError."""
     parts = urlsplit(f"//{place}")
     if not parts.hostname:
         raise ValueError("the host list has an empty entry")
-    return unquote(parts.hostname), _port(parts.port, behind)
+    return unquote(parts.hostname), _port(parts.port, port_offset)
 
 
 def _system_user() -> str:

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.forking import stays_here
+from duckraft.engine.forking import guard_against_fork
 
 from ..lines.framing import Frame, Splitter
 from ..tls import client_context
@@ -48,7 +48,7 @@ class Wire:
         self._deadline: float | None = time.monotonic() + target.connect_timeout_s
         self._socket: socket.socket = _connected(target) if connected is None else connected
         self._socket.setblocking(False)
-        stays_here(self, lambda wire: wire._socket.close())
+        guard_against_fork(self, lambda wire: wire._socket.close())
         self._use = threading.Lock()
         """This lock is held for each non-blocking socket call, because OpenSSL allows one thread at a time."""
         self._sending = threading.Lock()
@@ -284,9 +284,9 @@ def _connected(target: Target) -> socket.socket:
             found.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, _KEEPALIVE_IDLE_S)
         return found
     except (OSError, UnicodeError) as error:
-        told = error.strerror if isinstance(error, OSError) and error.strerror else error
+        reason = error.strerror if isinstance(error, OSError) and error.strerror else error
         raise OperationalError(
-            f"cannot connect to {target}: {told}", sqlstate="08001", hint="Is the server running there?",
+            f"cannot connect to {target}: {reason}", sqlstate="08001", hint="Is the server running there?",
             retryable=True,
         ) from None  # fmt: skip
 

@@ -6,7 +6,7 @@
     /sessions/s7/plan    the plan of a session's statement
     /sessions/s7/cancel  cancels that statement; /sessions/s7/end disconnects the session
 
-Slow work runs in threads, never in the event loop. The dashboard is rendered once for all viewers. `visitors.py`
+Slow work runs in threads, never in the event loop. The dashboard is rendered once for all viewers. `authorization.py`
 controls access, and `page/` renders the content.
 """
 
@@ -28,15 +28,15 @@ from starlette.routing import Route
 
 from duckraft.engine.types import quote_string
 
-from .connection import MOST_CONNECTIONS
+from .authorization import RefusedError, Visitor, Visitors, check_origin
+from .connection import MAX_CONNECTIONS
 from .history import STEP_S, History
-from .pace import Pace
 from .page.document import document
 from .page.plans import plan_of
 from .publisher import INTERVAL_S, Publisher
 from .readiness import why_dead, why_not_ready
 from .snapshot import Observer
-from .visitors import RefusedError, Visitor, Visitors, check_origin
+from .throttle import Throttle
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp, Receive, Scope, Send
@@ -56,7 +56,7 @@ HEADERS = [
 ]
 """Every response has these headers. They forbid external resources, foreign scripts and framing."""
 
-MOST_STREAMS = MOST_CONNECTIONS * 3 // 4
+MAX_STREAMS = MAX_CONNECTIONS * 3 // 4
 """At most this many dashboards get live updates, which leaves connections for probes and metrics."""
 
 _STATIC = Path(__file__).parent / "static"
@@ -66,7 +66,7 @@ _VERBS = {"cancel": "CANCEL", "end": "KILL"}
 """This maps the dashboard's actions to SQL verbs."""
 
 
-class _Answers:
+class _Handlers:
     """These request handlers need access to the server."""
 
     def __init__(self, server: Server, host: str, is_closing: threading.Event) -> None:
@@ -110,7 +110,7 @@ class _Answers:
 
     async def changes(self, request: Request) -> Response:
         visitor = await asyncio.to_thread(self._visitors.admit, request)
-        if self._streams >= MOST_STREAMS:
+        if self._streams >= MAX_STREAMS:
             raise RefusedError(503, "Too many dashboard connections to this node.")
         return StreamingResponse(self._events(visitor), media_type="text/event-stream")
 
@@ -132,7 +132,7 @@ class _Answers:
         sent: dict[str, str] = {}
         self._streams += 1
         try:
-            while self._visitors.may_stay(visitor) and not self._is_closing.is_set():
+            while self._visitors.is_still_authorized(visitor) and not self._is_closing.is_set():
                 parts = await self._publisher.parts(may_operate=self._visitors.may_operate(visitor))
                 changed = {name: html for name, html in parts.items() if sent.get(name) != html}
                 yield f"data: {json.dumps(changed, ensure_ascii=False)}\n\n"
@@ -144,7 +144,7 @@ class _Answers:
 
 def application(server: Server, host: str, is_closing: threading.Event) -> ASGIApp:
     """Build the ASGI application for a listener on `host`. Setting `is_closing` ends its event streams."""
-    answers = _Answers(server, host, is_closing)
+    answers = _Handlers(server, host, is_closing)
     routes = [
         Route("/healthz", answers.health),
         Route("/readyz", answers.readiness),
@@ -155,7 +155,7 @@ def application(server: Server, host: str, is_closing: threading.Event) -> ASGIA
         *(Route(f"/sessions/{{session}}/{how}", answers.stop, methods=["POST"]) for how in _VERBS),
         *(_static_route(file) for file in sorted(_STATIC.iterdir())),
     ]
-    return _paced(
+    return _rate_limited(
         Starlette(routes=routes, lifespan=answers.watch, exception_handlers={RefusedError: _refuse})
     )
 
@@ -176,9 +176,9 @@ async def _refuse(_: Request, error: Exception) -> Response:
     return PlainTextResponse(f"{error.message}\n", error.status, error.headers)
 
 
-def _paced(answer: ASGIApp) -> ASGIApp:
+def _rate_limited(answer: ASGIApp) -> ASGIApp:
     """Wrap an application in a rate limit per client address."""
-    pace = Pace()
+    pace = Throttle()
 
     async def wait(scope: Scope, receive: Receive, send: Send) -> None:
         client = scope.get("client")

@@ -11,19 +11,19 @@ from typing import TYPE_CHECKING, Any
 
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
-from ..crowd import Crowd
+from ..pending_connections import PendingConnections
 
 if TYPE_CHECKING:
     from ..server import Listening
 
-MOST_CONNECTIONS = 100
-PATIENCE_S = 20.0
+MAX_CONNECTIONS = 100
+IDLE_TIMEOUT_S = 20.0
 
 
 def connection_class(listening: Listening) -> type[asyncio.Protocol]:
     """Return a connection class that enforces the limits and updates the listener's counters."""
 
-    crowd: Crowd[HttpConnection] = Crowd()
+    open_connections: PendingConnections[HttpConnection] = PendingConnections()
 
     class HttpConnection(H11Protocol):
         _answered: RequestResponseCycle | None = None
@@ -31,23 +31,23 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
 
         def connection_made(self, transport: Any) -> None:
             super().connection_made(transport)
-            if len(crowd) >= MOST_CONNECTIONS:
+            if len(open_connections) >= MAX_CONNECTIONS:
                 listening.refused += 1
-                first = crowd.next_to_go(HttpConnection.is_idle)
+                first = open_connections.next_to_evict(HttpConnection.is_idle)
                 if first is None:
                     transport.abort()
                     return
-                crowd.leave(first)
+                open_connections.leave(first)
                 first.transport.abort()
             peer = transport.get_extra_info("peername")
-            crowd.join(self, f"{peer[0]}:{peer[1]}" if peer else "")
+            open_connections.join(self, f"{peer[0]}:{peer[1]}" if peer else "")
             listening.accepted += 1
             listening.connections += 1
-            self._watch = self.loop.call_later(PATIENCE_S, self._look)
+            self._watch = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
 
         def connection_lost(self, exc: Exception | None) -> None:
             super().connection_lost(exc)
-            crowd.leave(self)
+            open_connections.leave(self)
             if self._watch is not None:
                 listening.connections -= 1
                 self._watch.cancel()
@@ -56,13 +56,13 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
             """Return whether no response is in progress."""
             return self.cycle is None or self.cycle.response_complete
 
-        def _look(self) -> None:
+        def _check_idle(self) -> None:
             """Close the connection if it has been idle since the previous check."""
             is_idle = self.is_idle()
             if is_idle and self.cycle is self._answered:
                 self.transport.abort()
                 return
             self._answered = self.cycle if is_idle else None
-            self._watch = self.loop.call_later(PATIENCE_S, self._look)
+            self._watch = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
 
     return HttpConnection

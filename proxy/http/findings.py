@@ -8,12 +8,12 @@ from enum import IntEnum
 
 from duckraft.engine.lazy import dataclass
 
-from .readiness import MOST_LAG_S
+from .readiness import MAX_LAG_S
 from .snapshot import Record, Snapshot
 
 LONG_WAIT_S = 10.0
 """A lock wait that lasts longer than this is reported."""
-_TOLD_HERE = frozenset(
+_REDUNDANT_ALERTS = frozenset(
     {
         "no_quorum",
         "no_primary",
@@ -105,7 +105,7 @@ def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
 def _replicas(snapshot: Snapshot) -> Iterator[Finding]:
     for replica in snapshot.replicas:
         lag_s = replica["lag_s"]
-        if replica["is_present"] and lag_s is not None and lag_s > MOST_LAG_S:
+        if replica["is_present"] and lag_s is not None and lag_s > MAX_LAG_S:
             since = datetime.fromtimestamp(snapshot.taken_at - lag_s).astimezone()
             yield Finding(
                 Level.WARNING, f"Node {replica['node']} is lagging", since, "Reads on this node may be stale."
@@ -134,7 +134,7 @@ def _locks(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _alerts(snapshot: Snapshot) -> Iterator[Finding]:
     for alert in snapshot.alerts:
-        is_silent = alert["silenced_until"] is not None or alert["name"] in _TOLD_HERE
+        is_silent = alert["silenced_until"] is not None or alert["name"] in _REDUNDANT_ALERTS
         if alert["state"] == "firing" and not is_silent:
             level = Level.CRITICAL if alert["level"] in ("error", "critical") else Level.WARNING
             yield Finding(level, f"Alert {alert['name']}: {alert['message']}", alert["since"])

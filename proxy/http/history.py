@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.gateway.services.sessions import session_state
 from duckraft.engine.lazy import dataclass
-from duckraft.engine.monitoring.figures import Figures
 from duckraft.engine.monitoring.shapes import Shape
+from duckraft.engine.monitoring.statement_stats import StatementStats
 
 if TYPE_CHECKING:
     from duckraft.engine.gateway.gateway import Gateway
@@ -45,7 +45,7 @@ class History:
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._before: tuple[float, Figures] | None = None
+        self._before: tuple[float, StatementStats] | None = None
         self._points: deque[Point] = deque(maxlen=POINTS)
 
     def points(self) -> tuple[Point, ...]:
@@ -54,18 +54,18 @@ class History:
 
     def note(self, now: float) -> None:
         """Add a point for the interval that ends at Unix time `now`. The first call only sets the baseline."""
-        total = Figures(_ALL)
-        for figures in self._gateway.monitor.kinds().values():
-            total.merge(figures)
+        total = StatementStats(_ALL)
+        for stats in self._gateway.monitor.kinds().values():
+            total.merge(stats)
         before, self._before = self._before, (now, total)
         if before is not None and now > before[0]:
             self._points.append(self._point(now, now - before[0], since(total, before[1])))
 
-    def _point(self, now: float, length_s: float, step: Figures) -> Point:
+    def _point(self, now: float, length_s: float, step: StatementStats) -> Point:
         states = Counter(
             session_state(member, waits=False)
             for member in self._gateway.sessions.members()
-            if not looks_at_rules(member.client.application, member.client.address)
+            if not is_alert_session(member.client.application, member.client.address)
         )
         return Point(
             at=now,
@@ -78,14 +78,14 @@ class History:
         )
 
 
-def looks_at_rules(application: str | None, address: str | None) -> bool:
+def is_alert_session(application: str | None, address: str | None) -> bool:
     """Return whether a session is the internal one that evaluates the alert rules every second."""
     return application == "alerts" and not address
 
 
-def since(total: Figures, before: Figures) -> Figures:
+def since(total: StatementStats, before: StatementStats) -> StatementStats:
     """Return the difference between two cumulative statistics."""
-    step = Figures(_ALL)
+    step = StatementStats(_ALL)
     step.calls = total.calls - before.calls
     step.errors = total.errors - before.errors
     step.max_s = total.max_s

@@ -28,7 +28,7 @@ class Publisher:
         """Return the dashboard's parts by element ID, at most `INTERVAL_S` old."""
         async with self._making:
             if time.monotonic() - self._made_s >= INTERVAL_S:
-                self._look_closer()
+                self._start_refresh()
                 self._parts = await asyncio.to_thread(self._make)
                 self._made_s = time.monotonic()
             return self._parts[may_operate]
@@ -38,8 +38,8 @@ class Publisher:
         parts = parts_of(snapshot)
         return {False: parts, True: parts_of_operators(snapshot, parts)}
 
-    def _look_closer(self) -> None:
+    def _start_refresh(self) -> None:
         """Start refreshing the expensive data in the background if that is due, for a later update."""
         is_looking = self._looking is not None and not self._looking.done()
-        if not is_looking and self._observer.must_look_closer:
-            self._looking = asyncio.create_task(asyncio.to_thread(self._observer.look_closer))
+        if not is_looking and self._observer.is_refresh_due:
+            self._looking = asyncio.create_task(asyncio.to_thread(self._observer.refresh_details))

@@ -10,7 +10,7 @@ if TYPE_CHECKING:
 
     from ..server import Server
 
-MOST_LAG_S = 10.0
+MAX_LAG_S = 10.0
 """A replica whose lag exceeds this has not caught up."""
 _ANSWER_S = 5.0
 
@@ -43,10 +43,10 @@ def why_not_ready(server: Server) -> str | None:
     if transactions.supervisor.is_down:
         return "the database is recovering from a failure of DuckDB"
     cluster = server.database.gateway.cluster
-    return None if cluster is None else _why_apart(cluster)
+    return None if cluster is None else _why_out_of_sync(cluster)
 
 
-def _why_apart(cluster: Cluster) -> str | None:
+def _why_out_of_sync(cluster: Cluster) -> str | None:
     """Return why the node is not in sync with its cluster, or None."""
     if not cluster.has_quorum:
         return "a majority of the nodes is unreachable"
@@ -55,6 +55,6 @@ def _why_apart(cluster: Cluster) -> str | None:
     own = next((replica for replica in cluster.replicas() if replica.node == cluster.node), None)
     if own is None or own.role not in ("primary", "replica"):
         return "the node is not yet a primary or replica"
-    if own.lag_s is None or own.lag_s > MOST_LAG_S:
-        return f"replication lag exceeds {MOST_LAG_S:g} s"
+    if own.lag_s is None or own.lag_s > MAX_LAG_S:
+        return f"replication lag exceeds {MAX_LAG_S:g} s"
     return None

@@ -42,7 +42,7 @@ class HttpServer:
         self._socket = _listen(address)
         self.address = Address(address.host, self._socket.getsockname()[1])
         self._listening = Listening(PROTOCOL, self.address)
-        server.listenings.append(self._listening)
+        server.listener_states.append(self._listening)
         self._closing: Future[None] = Future()
         self._is_closing = threading.Event()
         self._thread = start_thread(self._run, name="duckraft-http")

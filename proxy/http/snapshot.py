@@ -24,8 +24,8 @@ from .history import History, Point
 if TYPE_CHECKING:
     from duckraft.engine.admin.sharding import ShardInfo
     from duckraft.engine.gateway.gateway import Gateway
-    from duckraft.engine.monitoring.figures import Figures
     from duckraft.engine.monitoring.slow_queries import SlowQuery
+    from duckraft.engine.monitoring.statement_stats import StatementStats
 
     from ..server import Server
 
@@ -69,7 +69,7 @@ class Snapshot:
     transactions: Mapping[str, Sequence[TransactionInfo]] = field(default_factory=dict)
     slow_queries: Sequence[SlowQuery] = ()
     tables: Sequence[ShardInfo] = ()
-    costly: Sequence[Figures] = ()
+    costly: Sequence[StatementStats] = ()
     groups: Sequence[Record] = ()
     group_replicas: Sequence[Record] = ()
     points: Sequence[Point] = ()
@@ -83,7 +83,7 @@ class Observer:
         self._database = server.database
         self._history = history
         self._tables: Sequence[ShardInfo] = ()
-        self._costly: Sequence[Figures] = ()
+        self._costly: Sequence[StatementStats] = ()
         self._groups: Sequence[Record] = ()
         self._group_replicas: Sequence[Record] = ()
         self._due_s = float("-inf")
@@ -117,11 +117,11 @@ class Observer:
         )
 
     @property
-    def must_look_closer(self) -> bool:
-        """Return whether the data from `look_closer` is due for a refresh."""
+    def is_refresh_due(self) -> bool:
+        """Return whether the data from `refresh_details` is due for a refresh."""
         return time.monotonic() >= self._due_s
 
-    def look_closer(self) -> None:
+    def refresh_details(self) -> None:
         """Refresh the expensive data for later snapshots: shard row counts, statement costs and group status.
 
         This is separate from `take` because it queries the database, which may be unhealthy.
@@ -130,7 +130,7 @@ class Observer:
         self._costly = nlargest(
             _MOST_COSTLY,
             self._database.gateway.monitor.statements("hour"),
-            key=lambda figures: figures.total_s,
+            key=lambda stats: stats.total_s,
         )
         self._groups = _records(self._database.gateway, "groups")
         self._group_replicas = _records(self._database.gateway, "group_replicas")

@@ -1,7 +1,7 @@
 """This module encodes Arrow rows for the line protocol. Each batch is one complete Arrow stream.
 
-A stream travels in a binary frame or, for a peer without frame support, as base64 in a line. `checking.py` validates
-what clients send.
+A stream travels in a binary frame or, for a peer without frame support, as base64 in a line. `arrow_validation.py`
+validates what clients send.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ _PIECE_BYTES = 2 << 20
 """A client puts about this many bytes of rows into one request."""
 
 
-def told_schema(schema: pa.Schema) -> str:
+def encode_schema(schema: pa.Schema) -> str:
     """Encode a schema as base64 for a result header."""
     return b64encode(schema.serialize()).decode()
 
 
-def read_schema(told: str) -> pa.Schema:
-    """Decode the output of `told_schema`."""
-    return pa.ipc.read_schema(pa.py_buffer(b64decode(told)))
+def read_schema(encoded: str) -> pa.Schema:
+    """Decode the output of `encode_schema`."""
+    return pa.ipc.read_schema(pa.py_buffer(b64decode(encoded)))
 
 
 def batch_reply(batch: pa.RecordBatch, *, frames: bool) -> tuple[bytes, *tuple[Piece, ...]]:
@@ -56,19 +56,19 @@ def rows_requests(rows: pa.RecordBatchReader, max_bytes: int, *, frames: bool) -
         whole = without_views(batch)
         step = max(whole.num_rows * _PIECE_BYTES // max(whole.nbytes, 1), 1)
         for start in range(0, whole.num_rows, step):
-            yield from _fitting(whole.slice(start, step), max_bytes, frames)
+            yield from _split_to_fit(whole.slice(start, step), max_bytes, frames)
     if is_empty:
         yield rows_request([rows.schema.serialize()], frames=frames)
 
 
-def _fitting(batch: pa.RecordBatch, max_bytes: int, frames: bool) -> Iterator[bytes]:
+def _split_to_fit(batch: pa.RecordBatch, max_bytes: int, frames: bool) -> Iterator[bytes]:
     request = rows_request(stream_pieces([batch]), frames=frames)
     if len(request) <= max_bytes:
         yield request
     elif batch.num_rows > 1:
         half = batch.num_rows // 2
-        yield from _fitting(batch.slice(0, half), max_bytes, frames)
-        yield from _fitting(batch.slice(half), max_bytes, frames)
+        yield from _split_to_fit(batch.slice(0, half), max_bytes, frames)
+        yield from _split_to_fit(batch.slice(half), max_bytes, frames)
     else:
         raise ProgrammingError(
             f"a single row is {len(request):,} bytes when encoded, exceeding the server limit of "

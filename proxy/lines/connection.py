@@ -14,7 +14,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, NoReturn
 
-from duckraft.engine.dispatch.name_resolution.repeatability import moment_of
+from duckraft.engine.dispatch.name_resolution.repeatability import version_stamp
 from duckraft.engine.errors import (
     Error,
     InternalError,
@@ -35,14 +35,14 @@ from duckraft.engine.storage.returning import texts
 
 from ..authentication import Exchange
 from ..connection import Connection, ConnectionLost
-from ..log_ins import came_too_early
+from ..logins import is_rate_limited
 from ..server import RUN_WHILE_PAUSED
-from ..speaking import Fatal
+from ..wire_protocol import Fatal
 from . import replies, requests
 from .framing import Frame
-from .holding import AHEAD_BYTES, Held
+from .held_query import AHEAD_BYTES, HeldQuery
 from .rows import row_encoder
-from .states import State, after
+from .states import State, next_state
 
 if TYPE_CHECKING:
     from ..server import Server
@@ -88,7 +88,7 @@ class LinesConnection(Connection[Message]):
         super().__init__(server)
         self._access = server.database.gateway.access
         self._state = State.GUARDED if self._access.has_users else State.OPEN
-        self.is_heard_first = self._state is State.GUARDED
+        self.defers_admission = self._state is State.GUARDED
         self._max_line_bytes = min(MAX_LINE_BYTES, server.limits.message_bytes)
         self._reader = requests.Reader(
             self._max_line_bytes if self._state is State.OPEN else _MAX_LOGIN_LINE_BYTES
@@ -102,7 +102,7 @@ class LinesConnection(Connection[Message]):
         self._jobs_lock = threading.Lock()
         self._sent: SentRows | None = None
         """These rows were uploaded for the next statement."""
-        self._held: Held | None = None
+        self._held: HeldQuery | None = None
         self._may_hold = False
         self._is_subscribed = False
         """This is true while a SUBSCRIBE runs, which a shutdown cannot wait for."""
@@ -216,7 +216,7 @@ class LinesConnection(Connection[Message]):
         request = message.request if isinstance(message, Job) else message
         if self._state is State.OPEN and self._access.has_users:
             self._state = State.GUARDED  # A user has been created since the client connected.
-        state = after(self._state, request)
+        state = next_state(self._state, request)
         if state is None:
             self._out_of_order(request)
             return
@@ -235,13 +235,13 @@ class LinesConnection(Connection[Message]):
                 self._after_statements()
             case requests.Rows(data):
                 self._state = state
-                self._keep(data)
+                self._store_upload(data)
             case requests.Cancel(identifier):
                 if self._held is not None and identifier in (None, self._held.id):
                     self._release()
             case requests.Undefined():
                 self._state = state
-                self._tell_undefined(message)
+                self._reply_undefined(message)
             case requests.Malformed(error, identifier):
                 if self._state is not State.READY and self._state is not State.OPEN:
                     self._leave(error)
@@ -367,19 +367,19 @@ class LinesConnection(Connection[Message]):
         self._user = self._login.user if self._login is not None else ""
         self.listening.refused += 1
         self.server.log_ins.failed(self._user, self.address, error)
-        if not came_too_early(error):
+        if not is_rate_limited(error):
             self._access.record(self.client(), "refused", outcome=error.sqlstate)
         self._leave(error)
 
     # Uploaded rows.
 
-    def _tell_undefined(self, request: requests.Undefined) -> None:
+    def _reply_undefined(self, request: requests.Undefined) -> None:
         try:
             self.send(replies.undefined(request.id, self.session.undefined(request.names)))
         except Error as error:
             self.send(replies.error(request.id, error, self._transaction))
 
-    def _keep(self, data: bytes | Frame) -> None:
+    def _store_upload(self, data: bytes | Frame) -> None:
         if not data:
             self._forget_rows()
             return
@@ -440,10 +440,10 @@ class LinesConnection(Connection[Message]):
             raise _stopping()
         check_cancelled(job)
         self.listening.statements += 1
-        since = moment_of(self.session.context.gateway) if request.hold and not more else None
+        since = version_stamp(self.session.context.gateway) if request.hold and not more else None
         result = self.execute(sql, request)
         if since is not None and result.again is not None:
-            self._hold(job, Held(request.id, self.session, result, since))
+            self._hold(job, HeldQuery(request.id, self.session, result, since))
         else:
             self._answer(job, result, more=more)
 
@@ -455,7 +455,7 @@ class LinesConnection(Connection[Message]):
         notices = self.session.take_notices()
         self.send(replies.end(job.request.id, result.tag, rows, self._transaction, more, notices))
 
-    def _hold(self, job: Job, held: Held) -> None:
+    def _hold(self, job: Job, held: HeldQuery) -> None:
         """Send a result as values, possibly holding back the later rows, and keep the query for a fetch."""
         result, notices = held.result, self.session.take_notices()
         try:
@@ -500,7 +500,7 @@ class LinesConnection(Connection[Message]):
     def execute(self, sql: str, request: requests.Statements) -> Result:
         """Run one statement of a request. Raises errors.Error."""
         rows = None if self._sent is None else self._sent.reader()
-        return self.session.execute(sql, request.parameters, rows, arrow=wishes_of(request))
+        return self.session.execute(sql, request.parameters, rows, arrow=result_format_of(request))
 
     def _send_rows(self, job: Job, result: Result, zone: str) -> int:
         request = job.request
@@ -530,10 +530,10 @@ class LinesConnection(Connection[Message]):
         return count
 
     def _send_batches(self, job: Job, result: Result) -> int:
-        from .batches import batch_reply, told_schema  # Imported lazily: it loads Arrow.
+        from .batches import batch_reply, encode_schema  # Imported lazily: it loads Arrow.
 
         reader, notices = result.fetch_record_batch(), self.session.take_notices()
-        schema = told_schema(reader.schema)
+        schema = encode_schema(reader.schema)
         self.send(
             replies.header(job.request.id, result.columns, result.tag, result.rowcount, None, notices, schema)
         )
@@ -561,7 +561,7 @@ class LinesConnection(Connection[Message]):
         return self.session.transaction_state if self.has_session else "none"
 
 
-def wishes_of(request: requests.Statements) -> WantsArrow | None:
+def result_format_of(request: requests.Statements) -> WantsArrow | None:
     """Return the result format that a request asks of its session."""
     if request.casts:
         return lossless

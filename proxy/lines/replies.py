@@ -13,7 +13,7 @@ from duckraft.engine.types import Column
 from duckraft.engine.version import __version__
 
 from .requests import VERSION, Id
-from .rows import are_short
+from .rows import are_cacheable
 
 SCRAM = "SCRAM-SHA-256"
 
@@ -53,10 +53,10 @@ def challenge(scram: str) -> bytes:
 
 def welcome(user: str, scram: str | None = None) -> bytes:
     """Encode the reply to a successful login. `scram` is the final SCRAM message, which authenticates the server."""
-    told: dict[str, Any] = {"user": user}
+    payload: dict[str, Any] = {"user": user}
     if scram is not None:
-        told["scram"] = scram
-    return _line({"welcome": told})
+        payload["scram"] = scram
+    return _line({"welcome": payload})
 
 
 def pong(token: Any) -> bytes:
@@ -92,8 +92,8 @@ def header(
     more += ',"again":true' if again else ""
     more += f',"zone":{_dump(zone)}' if zone else ""
     rows = "" if rowcount < 0 else f',"rows":{rowcount}'
-    told = _columns(columns) if are_short(columns) else _described(columns)
-    return f'{{{_id(identifier)}"columns":{told},"tag":{_dump(tag)}{rows}{more}}}\n'.encode()
+    payload = _columns(columns) if are_cacheable(columns) else _described(columns)
+    return f'{{{_id(identifier)}"columns":{payload},"tag":{_dump(tag)}{rows}{more}}}\n'.encode()
 
 
 def end(
@@ -113,13 +113,13 @@ def end(
     """
     counted = "" if rows is None else f',"rows":{rows}'
     tail = _notices(notices) + (',"more":true' if more else "") + (',"held":true' if held else "")
-    told = f'"tag":{_dump(tag)}{counted},"transaction":"{transaction}"{tail}'
-    return f'{{{_id(identifier)}"end":{{{told}}}}}\n'.encode()
+    payload = f'"tag":{_dump(tag)}{counted},"transaction":"{transaction}"{tail}'
+    return f'{{{_id(identifier)}"end":{{{payload}}}}}\n'.encode()
 
 
 def error(identifier: Id, failure: Error, transaction: str | None = None) -> bytes:
     """Encode the error that ends a request and skips its remainder. `transaction` is None without a session."""
-    told: dict[str, Any] = {
+    payload: dict[str, Any] = {
         "sqlstate": failure.sqlstate,
         "message": failure.message,
         "hint": failure.hint,
@@ -129,27 +129,27 @@ def error(identifier: Id, failure: Error, transaction: str | None = None) -> byt
         "catalog_version": failure.catalog_version,
         "violated": None if failure.violated is None else _given(failure.violated),
     }
-    told = {name: value for name, value in told.items() if value is not None}
+    payload = {name: value for name, value in payload.items() if value is not None}
     # Clients know only the classes in `errors`, and would treat any other as the most general one.
     known = next(kind for kind in type(failure).__mro__ if kind.__module__ == Error.__module__)
-    told |= {"class": known.__name__, "retryable": failure.retryable}
-    told["outcome_known"] = failure.outcome_known
+    payload |= {"class": known.__name__, "retryable": failure.retryable}
+    payload["outcome_known"] = failure.outcome_known
     if transaction is not None:
-        told["transaction"] = transaction
-    return f'{{{_id(identifier)}"error":{_dump(told)}}}\n'.encode()
+        payload["transaction"] = transaction
+    return f'{{{_id(identifier)}"error":{_dump(payload)}}}\n'.encode()
 
 
 def _notices(notices: Sequence[Notice]) -> str:
     """Return the JSON member for the notices, or "" if there are none."""
     if not notices:
         return ""
-    told = [_given(notice) for notice in notices]
-    return f',"notices":{_dump(told)}'
+    payload = [_given(notice) for notice in notices]
+    return f',"notices":{_dump(payload)}'
 
 
-def _given(told: Notice | Violated) -> dict[str, Any]:
+def _given(payload: Notice | Violated) -> dict[str, Any]:
     """Return the fields of a dataclass that are not None."""
-    return {name: value for name, value in asdict(told).items() if value is not None}
+    return {name: value for name, value in asdict(payload).items() if value is not None}
 
 
 def _id(identifier: Id) -> str:

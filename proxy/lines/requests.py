@@ -265,10 +265,12 @@ def _statements(fields: dict[str, Any]) -> Statements:
 
 
 def _fetch(fields: dict[str, Any]) -> Fetch:
-    wishes = _statements({**fields, "sql": ""})
-    if wishes.arrow == LOSSLESS:
+    options = _statements({**fields, "sql": ""})
+    if options.arrow == LOSSLESS:
         raise _protocol_error(f'buffered rows can be fetched only as values or as "{PLAIN}" Arrow')
-    return Fetch(wishes.id, "", rows_per_line=wishes.rows_per_line, arrow=wishes.arrow, frames=wishes.frames)
+    return Fetch(
+        options.id, "", rows_per_line=options.rows_per_line, arrow=options.arrow, frames=options.frames
+    )
 
 
 def _flag(fields: dict[str, Any], name: str) -> bool:

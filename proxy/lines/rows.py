@@ -50,7 +50,7 @@ _TIMESTAMPS = frozenset(
 )  # fmt: skip
 _ZONED = frozenset({"TIME WITH TIME ZONE", "TIMESTAMP WITH TIME ZONE", "TIMESTAMPTZ_NS"})
 _BINARY = frozenset({"BLOB", "GEOMETRY"})
-_WRITTEN_RIGHTLY = (_AS_THEY_ARE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
+_NATIVELY_ENCODED = (_AS_THEY_ARE | _DATES | _TIMES | _TIMESTAMPS | _BINARY | {"UUID"}) - _ZONED
 """msgspec encodes these types as the protocol requires. For zoned types, it would write offset 0 as `Z`."""
 _NESTED = frozenset({"LIST", "ARRAY", "STRUCT", "TUPLE", "MAP", "VARIANT"})
 """A MAP with keys of these types is a dict of two lists in Python, because such keys are not hashable."""
@@ -160,15 +160,15 @@ def _are_finite(rows: Sequence[Row], index: int) -> bool:
 
 def row_encoder(columns: tuple[Column, ...]) -> RowEncoder:
     """Return an encoder for these columns, from a cache if possible."""
-    return _remembered_encoder(columns) if are_short(columns) else RowEncoder(columns)
+    return _remembered_encoder(columns) if are_cacheable(columns) else RowEncoder(columns)
 
 
 def row_decoder(columns: tuple[Column, ...]) -> RowDecoder:
     """Return a decoder for these columns, from a cache if possible."""
-    return _remembered_decoder(columns) if are_short(columns) else RowDecoder(columns)
+    return _remembered_decoder(columns) if are_cacheable(columns) else RowDecoder(columns)
 
 
-def are_short(columns: tuple[Column, ...]) -> bool:
+def are_cacheable(columns: tuple[Column, ...]) -> bool:
     """Return whether the columns are small enough to be a cache key. Names and types can take megabytes."""
     return sum(len(column.name) + len(column.type) for column in columns) <= _REMEMBERED_CHARACTERS
 
@@ -186,7 +186,7 @@ def _remembered_decoder(columns: tuple[Column, ...]) -> RowDecoder:
 def _writer(kind: Type) -> Convert | None:
     """Return the converter from a type's Python values to JSON, or None if none is needed."""
     name, parts = kind.name, kind.parts
-    if name in _WRITTEN_RIGHTLY or (
+    if name in _NATIVELY_ENCODED or (
         name == "DECIMAL" and kind.numbers[1:] and kind.numbers[1] <= _PLAIN_SCALE
     ):
         return None
@@ -245,13 +245,13 @@ def _reader(kind: Type) -> Convert | None:
     moments = ((_DATES, values.read_date), (_TIMES, values.read_time), (_TIMESTAMPS, values.read_timestamp))
     for names, read in moments:
         if name in names:
-            return partial(_read_moment, read)
+            return partial(_read_temporal, read)
     if name in _BINARY:
         return values.read_blob
     simple: dict[str, Convert] = {
         "DECIMAL": Decimal,
         "UUID": UUID,
-        "INTERVAL": partial(_read_moment, values.read_interval),
+        "INTERVAL": partial(_read_temporal, values.read_interval),
     }
     if name in simple:
         return simple[name]
@@ -270,7 +270,7 @@ def _reader(kind: Type) -> Convert | None:
     return read_described
 
 
-def _read_moment(read: Callable[[str], Any], text: str) -> Any:
+def _read_temporal(read: Callable[[str], Any], text: str) -> Any:
     """Parse a temporal value, or return its text if Python cannot represent it (year 10000, nanoseconds)."""
     if _NANOSECONDS.search(text):
         return text

@@ -64,7 +64,9 @@ class SentRows:
         if self._is_trusted:
             schema = _schema_of(stream)
         else:
-            from .checking import checked_schema  # Imported lazily: Arrow's compute functions take 0.2 s.
+            from .arrow_validation import (
+                checked_schema,
+            )  # Imported lazily: Arrow's compute functions take 0.2 s.
 
             schema = checked_schema(stream)
         if self._schema is None:

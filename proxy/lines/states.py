@@ -43,7 +43,7 @@ that still has to log in.
 """
 
 
-def after(state: State, request: requests.Request) -> State | None:
+def next_state(state: State, request: requests.Request) -> State | None:
     """Return the state after a request, or None if the request is not allowed."""
     if isinstance(request, requests.Ping | requests.Cancel | requests.Malformed):
         return state

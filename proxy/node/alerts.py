@@ -20,7 +20,7 @@ from duckraft.engine.monitoring.alerts.watch import AlertWatch
 from duckraft.engine.monitoring.alerts.webhook import Origin
 from duckraft.engine.settings import UNNAMED
 
-from .duties import Duties
+from .background_tasks import BackgroundTasks
 from .links.links import Links
 
 CHANNEL = 5
@@ -31,7 +31,7 @@ log = logging.getLogger("duckraft.node")
 class SharedAlerts:
     """This class connects one node's alert watch to the other nodes."""
 
-    def __init__(self, links: Links, watch: AlertWatch, duties: Duties, cluster: Cluster) -> None:
+    def __init__(self, links: Links, watch: AlertWatch, duties: BackgroundTasks, cluster: Cluster) -> None:
         self._links = links
         self._watch = watch
         self._duties = duties
@@ -39,7 +39,7 @@ class SharedAlerts:
         watch.share = self._send
         watch.webhook_url = lambda: webhook_url(with_defaults(duties.state.texts)["alert_webhook"])
         watch.notifications.origin = self._origin
-        watch.is_on_duty = lambda: is_on_duty(cluster)
+        watch.is_on_duty = lambda: is_alert_evaluator(cluster)
 
     def _origin(self) -> Origin:
         me = self._links.me
@@ -60,7 +60,7 @@ class SharedAlerts:
             log.warning("invalid alert message from %s: %s", self._links.describe(sender), error)
 
 
-def is_on_duty(cluster: Cluster) -> bool:
+def is_alert_evaluator(cluster: Cluster) -> bool:
     """Return whether this node evaluates the alert rules, which is normally the primary's job.
 
     Without a quorum or a successful election, it falls to the first reachable node by name.

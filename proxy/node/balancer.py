@@ -20,7 +20,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from duckraft.engine.admin.clustered import cluster_of
+from duckraft.engine.admin.cluster_lookup import cluster_of
 from duckraft.engine.catalog.resharding import Stage
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.consensus.coordination.moves import begin_move, begun_move, end_move
@@ -28,16 +28,16 @@ from duckraft.engine.errors import Error, ProgrammingError, QueryCanceledError
 from duckraft.engine.parser.durations import milliseconds
 from duckraft.engine.sharding.rebalancing.advice import Move
 from duckraft.engine.sharding.rebalancing.rules import advise
-from duckraft.engine.sharding.rebalancing.schedule import Patience
+from duckraft.engine.sharding.rebalancing.schedule import AdviceScheduler
 
-from .repeating import Repeating
+from .periodic_task import PeriodicTask
 
 if TYPE_CHECKING:
     from duckraft.engine.catalog.resharding import Task
     from duckraft.engine.database import Database
     from duckraft.engine.sharding.rebalancing.state import State
 
-_LOOK_S = 1.0
+_POLL_S = 1.0
 _CALM_S = 2.0
 """The balancer waits this long after a change, because nodes often join or are drained several at a time."""
 _LIVELY_S, _LIVELY_EVERY_S = 60.0, 2.0
@@ -61,12 +61,12 @@ class Balancer:
         self._cluster = cluster_of(database.gateway)
         self._note = note
         self._clock = clock
-        self._patience = Patience()
+        self._patience = AdviceScheduler()
         self._seen: object = None
         """These are the nodes, groups and settings of the last round, or None if this node was not balancing."""
         self._changed_s = self._measured_s = self._acted_s = -math.inf
         self._is_closed = False
-        self._looking = Repeating("balancer", self.look, _LOOK_S)
+        self._looking = PeriodicTask("balancer", self.look, _POLL_S)
 
     def close(self) -> None:
         """Stop the balancer and cancel its running statement. This is idempotent."""
@@ -76,8 +76,8 @@ class Balancer:
     def look(self) -> None:
         """Run one round, and wait for any statement that it starts."""
         settings, now_s = self._cluster.configuration(), self._clock()
-        if not self._database.gateway.makes_changes or settings["balancing"] == "off":
-            self._seen, self._patience = None, Patience()
+        if not self._database.gateway.accepts_writes or settings["balancing"] == "off":
+            self._seen, self._patience = None, AdviceScheduler()
             return
         interval_s = milliseconds(settings["balancing_interval"], "balancing_interval") / 1000
         try:
@@ -171,7 +171,7 @@ class Balancer:
                 if self._is_closed or not self._cluster.is_primary or is_stuck:
                     session.cancel()
 
-            guarding = Repeating("balancer's guard", guard, _LOOK_S / 4)
+            guarding = PeriodicTask("balancer's guard", guard, _POLL_S / 4)
             try:
                 session.execute(statement).close()
             except Error as error:
@@ -180,8 +180,8 @@ class Balancer:
                 raise
             finally:
                 guarding.close()
-            told = "".join(f"; {notice.message}" for notice in session.take_notices())
-        self._note(f"{statement} finished in {self._clock() - began_s:.1f} s{told}")
+            notices = "".join(f"; {notice.message}" for notice in session.take_notices())
+        self._note(f"{statement} finished in {self._clock() - began_s:.1f} s{notices}")
 
 
 def _is_at_work(task: Task) -> bool:

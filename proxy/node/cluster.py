@@ -1,7 +1,7 @@
 """This module implements `duckraft.engine.gateway.services.cluster.Cluster` for a node's sessions.
 
 Status comes from the nodes' recent reports, so it is available without a quorum. See `duckraft.engine.replication` for
-replication, `duties.py` for background work, and `links` for connections.
+replication, `background_tasks.py` for background work, and `links` for connections.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ from duckraft.engine.replication.replica import Replica
 from duckraft.engine.retry import attempts, until
 from duckraft.engine.types import Row
 
-from .attendance import REMOVAL
-from .duties import RECOVERY, Duties
+from .background_tasks import RECOVERY, BackgroundTasks
 from .links.links import Links
 from .links.services import Peer
+from .liveness import REMOVAL
 from .overview import Overview
-from .reading import NodeReads
+from .peer_queries import PeerQueries
+from .replica_reads import NodeReads
 from .reports import primary_among
-from .telling import Telling
 
 _STEP_S = 0.05
 _ASK_S = 10.0
-_TELL_S = 1.0
+_NOTIFY_S = 1.0
 _NOT_REACHED = "08001"
 _HAND_OVER, _REPAIR, _MARK, _CHECKSUMS = "hand-over", "repair", "mark", "checksums"
 _RESTART = "restart"
@@ -67,7 +67,7 @@ class NodeCluster:
         replica: Replica,
         members: Membership,
         configuration: ClusterConfiguration,
-        duties: Duties,
+        duties: BackgroundTasks,
         change_groups: Groups,
         open_session: Callable[[int, Client, float], PrimarySession],
         restart: Callable[[], None],
@@ -86,7 +86,7 @@ class NodeCluster:
         self._open_session = open_session
         self.reads = NodeReads(links, replica, duties)
         self._overview = Overview(replica, duties)
-        self._telling = Telling(links, replica.gateway, duties)
+        self._peer_queries = PeerQueries(links, replica.gateway, duties)
         links.serve(_HAND_OVER, self._answer_hand_over)
         links.serve(_REPAIR, self._answer_repair)
         links.serve(_RESTART, self._answer_restart)
@@ -108,7 +108,7 @@ class NodeCluster:
     def is_primary_still(self, timeout_s: float) -> bool:
         """Confirm that no other node had become primary at the time of the call. Return False on a timeout."""
         journal = self._replica.journal
-        if not journal.leads_for_sure():
+        if not journal.has_leader_lease():
             try:
                 journal.barriers.index(timeout_s)
             except OperationalError:
@@ -127,7 +127,7 @@ class NodeCluster:
     @property
     def without_primary_s(self) -> float | None:
         """Return how long there has been no primary, or None unless that exceeds a normal election."""
-        return self._duties.vacancy.overdue_s()
+        return self._duties.primary_monitor.overdue_s()
 
     @property
     def position(self) -> int:
@@ -167,12 +167,12 @@ class NodeCluster:
         if consistency is Consistency.WEAK:
             return
         if consistency is Consistency.STRONG or self._is_too_old(consistency, max_staleness_s):
-            if self.is_primary and journal.leads_for_sure():
+            if self.is_primary and journal.has_leader_lease():
                 return
             self._check_disks(of_this_node=True)
             position = max(position, journal.barriers.index(timeout_s))
         journal.pacing.hurry()
-        is_shown = journal.wait_defined if only_definitions else journal.wait_applied
+        is_shown = journal.wait_catalog if only_definitions else journal.wait_applied
         if position and not is_shown(position, timeout_s):
             raise OperationalError(
                 "this node is lagging and has not yet applied the commits that the read requires",
@@ -238,15 +238,15 @@ class NodeCluster:
 
     def rows_elsewhere(self, table: str, timeout_s: float) -> Mapping[str, Sequence[Row] | Error]:
         """Return a system table's rows from each other node, or the error if a node did not answer in time."""
-        return self._telling.ask(table, timeout_s)
+        return self._peer_queries.ask(table, timeout_s)
 
     def sessions_elsewhere(self, identity: str, timeout_s: float) -> int:
         """Count a role's sessions on the other nodes that answer in time."""
-        return self._telling.sessions_of(identity, timeout_s)
+        return self._peer_queries.sessions_of(identity, timeout_s)
 
     def measured_elsewhere(self, timeout_s: float) -> Mapping[str, bytes]:
         """Return the measurements of each other node that answers in time."""
-        return self._telling.measured(timeout_s)
+        return self._peer_queries.measured(timeout_s)
 
     def configuration(self) -> dict[str, str]:
         """Return all cluster settings with their values."""
@@ -291,7 +291,7 @@ class NodeCluster:
 
     def _hand_over(self, primary: int, number: int | None, timeout_s: float) -> str:
         if primary == self._links.me.number:
-            self._duties.office.hand_over(number, timeout_s)
+            self._duties.leadership.hand_over(number, timeout_s)
         else:
             request = json.dumps([number, timeout_s]).encode()
             try:
@@ -300,13 +300,16 @@ class NodeCluster:
                 if error.sqlstate != _NOT_REACHED:
                     raise
                 raise _no_primary() from None  # The primary has just become unreachable.
-        until(lambda: self._is_heard_of(self._primary(), but=primary) or not self.has_quorum, timeout_s)
+        until(
+            lambda: self._is_new_primary_reported(self._primary(), but=primary) or not self.has_quorum,
+            timeout_s,
+        )
         now = self._primary()
         if now is None:
             raise _no_primary("the primary stepped down, and no other node could take over")
         return next((one.name for one in self._state.members if one.number == now), str(now))
 
-    def _is_heard_of(self, primary: int | None, *, but: int) -> bool:
+    def _is_new_primary_reported(self, primary: int | None, *, but: int) -> bool:
         """Return whether `primary` differs from `but` and has reported its role, so that status queries show it."""
         heard = self._reports.heard().get(primary or 0)
         return primary != but and heard is not None and heard.report.is_primary
@@ -336,7 +339,7 @@ class NodeCluster:
         self._change_groups(Change(ChangeKind.REMOVE, member.number), timeout_s)
         if is_present:
             with suppress(Error):  # If the node misses this notice, it finds out later by itself.
-                b"".join(self._links.ask(member.number, REMOVAL, b"", _TELL_S))
+                b"".join(self._links.ask(member.number, REMOVAL, b"", _NOTIFY_S))
         self._members.remove(node)
 
     def set_recovery(self, node: str, strategy: str) -> None:
@@ -347,8 +350,8 @@ class NodeCluster:
     def checksums(self, timeout_s: float) -> Sequence[ReplicaChecksums]:
         """Return the checksums of every reachable replica, all taken at the same log position."""
         run = secrets.token_hex(8)
-        there = {node.name for node in self.nodes() if node.is_present}
-        members = [member for member in self._state.members if member.name in there]
+        present = {node.name for node in self.nodes() if node.is_present}
+        members = [member for member in self._state.members if member.name in present]
         primary = self._primary()
         if primary is None:
             raise OperationalError("cannot compare replicas: there is no primary", sqlstate="57P03")
@@ -363,8 +366,8 @@ class NodeCluster:
             if member.number == self._links.me.number:
                 at, parts = self._replica.checksums.result(run, timeout_s)
             else:
-                told = b"".join(self._links.ask(member.number, _CHECKSUMS, request, timeout_s))
-                head, _, rest = told.partition(b"\n")
+                response = b"".join(self._links.ask(member.number, _CHECKSUMS, request, timeout_s))
+                head, _, rest = response.partition(b"\n")
                 at, parts = int(head), decode(rest)
             found.append(ReplicaChecksums(member.name, at, parts))
         return sorted(found, key=lambda one: one.node)
@@ -437,7 +440,7 @@ class NodeCluster:
 
     def _answer_hand_over(self, _: Peer, request: bytes) -> Iterable[bytes]:
         target, timeout_s = json.loads(request)
-        self._duties.office.hand_over(target, timeout_s)
+        self._duties.leadership.hand_over(target, timeout_s)
         return [b""]
 
     def _answer_repair(self, peer: Peer, _: bytes) -> Iterable[bytes]:

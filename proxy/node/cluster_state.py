@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from duckraft.engine.consensus.coordination.cluster_settings import ClusterSettings, with_defaults
 from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration, Configuration
 from duckraft.engine.consensus.coordination.membership import Member, Presence
-from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
+from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.settings import CLUSTER_SETTINGS
 
 from .coordination import Coordination
@@ -27,7 +27,7 @@ class ClusterState:
         self._coordination = coordination
         self._configuration = configuration
         self._events = events
-        self._following: list[KeptMirror[tuple[Presence, ...]] | KeptMirror[Configuration]] = []
+        self._following: list[MirrorThread[tuple[Presence, ...]] | MirrorThread[Configuration]] = []
         self.members: Sequence[Member] = _members(coordination.members.members(serializable=True))
         known = configuration.read(serializable=True)
         self._version = known.version
@@ -35,7 +35,7 @@ class ClusterState:
         """These are the explicitly configured settings."""
         self.settings = ClusterSettings.of(self.texts)
 
-    def start(self, told: Callable[[], object]) -> None:
+    def start(self, on_settings: Callable[[], object]) -> None:
         """Start following the store.
 
         The callback runs on the follower thread after each settings update, and is retried if it raises errors.Error.
@@ -43,11 +43,11 @@ class ClusterState:
 
         def take(configuration: Configuration) -> None:
             self._use(configuration)
-            told()
+            on_settings()
 
         self._following = [
-            KeptMirror("members", self._coordination.members.follow, self._note_members),
-            KeptMirror("settings", self._configuration.follow, take),
+            MirrorThread("members", self._coordination.members.follow, self._note_members),
+            MirrorThread("settings", self._configuration.follow, take),
         ]
 
     def close(self) -> None:

@@ -1,6 +1,6 @@
 """This module gives a member access to the coordination store, which is built in or in etcd (`etcd.py`).
 
-`duckraft.engine.consensus.coordination` implements consensus and the stores, and `joining.py` admits new nodes.
+`duckraft.engine.consensus.coordination` implements consensus and the stores, and `join_protocol.py` admits new nodes.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ from .raft_channel import RaftChannel
 CHANNEL = 1
 _GROUP = "coordination store"
 _LEAVE_S = 1.0
-_LOOK_S = 0.01
+_POLL_S = 0.01
 
 
 class Coordination(ABC):
@@ -44,7 +44,7 @@ class Coordination(ABC):
         """Raise StoreUnavailableError if the store has lost keys, so that an unlisted node may still be a member."""
 
     @abstractmethod
-    def look_after(self, replicas: Collection[int] | None) -> str:
+    def maintain(self, replicas: Collection[int] | None) -> str:
         """Repair the store as far as this node can, and return why it is unusable, or "" if it is usable.
 
         `replicas` lists the nodes that have the database. It is None unless this node is the primary.
@@ -55,7 +55,7 @@ class Coordination(ABC):
         """Change which nodes replicate the store. Raises StoreUnavailableError."""
 
     @abstractmethod
-    def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:
+    def presence(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:
         """Mark a member as present during the block, yielding a test for contact with the store.
 
         Raises errors.Error.
@@ -80,7 +80,7 @@ class Coordination(ABC):
         self.close()
 
 
-class OwnCoordination(Coordination):
+class RaftCoordination(Coordination):
     """This is a node's part of the built-in store's Raft group. `founds` starts the group with only this node."""
 
     def __init__(
@@ -110,14 +110,14 @@ class OwnCoordination(Coordination):
     def check(self) -> None:
         """Do nothing, since the built-in store serves one cluster and never loses keys."""
 
-    def look_after(self, replicas: Collection[int] | None) -> str:  # noqa: ARG002
+    def maintain(self, replicas: Collection[int] | None) -> str:  # noqa: ARG002
         """Report no problem. The built-in store maintains itself, and statements report a lost quorum."""
         return ""
 
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
         self.node.change_membership(change, timeout_s)
 
-    def attending(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:  # noqa: ARG002
+    def presence(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:  # noqa: ARG002
         """Track contact without a lease, whose renewals would keep the Raft log from quiescing."""
         return nullcontext(lambda: self.leader() is not None)
 
@@ -131,7 +131,7 @@ class OwnCoordination(Coordination):
         }
         if status.leads and others:
             self.node.transfer_leadership(max(others, key=lambda number: others[number]))
-            until(lambda: not self.node.status().leads, _LEAVE_S, _LOOK_S)
+            until(lambda: not self.node.status().leads, _LEAVE_S, _POLL_S)
 
     def close(self) -> None:
         self.store.close()

@@ -5,7 +5,7 @@
     coordination/  the node's copy of the coordination store (`coordination.py`, `etcd.py`)
     database/      the database
     groups/ID/     a directory like this one for each group that the node hosts (`groups/supervisor.py`)
-    prepared       marks a restored group, whose database exists before the group does (`founding.py`)
+    prepared       marks a restored group, whose database exists before the group does (`bootstrap.py`)
     running        exists while the node runs, and remains after a crash
     copied         exists while the database is a copy from another node that has not caught up
     removed        exists once the node knows that it was removed from the cluster

@@ -20,18 +20,18 @@ from typing import TypeVar
 from duckraft.engine.consensus.coordination.copied_store import CopiedStore
 from duckraft.engine.consensus.coordination.etcd import EtcdStore
 from duckraft.engine.consensus.coordination.etcd_gateway import Login
-from duckraft.engine.consensus.coordination.lease_keeper import KeptLease
+from duckraft.engine.consensus.coordination.lease_keeper import RenewedLease
 from duckraft.engine.consensus.coordination.membership import Member, Membership
 from duckraft.engine.consensus.coordination.ownership import claim, owner
 from duckraft.engine.consensus.coordination.store import Store
 from duckraft.engine.consensus.raft.membership import Change
 from duckraft.engine.errors import Error, ProgrammingError, StoreUnavailableError
-from duckraft.engine.storage.text_files.small import as_text
+from duckraft.engine.storage.text_files.small_files import as_text
 
 from ..tls import client_context
 from .coordination import Coordination
 from .options import EtcdOptions
-from .secret import read_own_file
+from .secret import read_private_file
 
 _FILE_NAME = "etcd-copy.json"
 _LEASE_S = 5.0
@@ -56,7 +56,7 @@ def open_etcd(options: EtcdOptions) -> EtcdStore:
     login = None
     if options.user is not None and options.password_file is not None:
         what = "the etcd password file"
-        login = Login(options.user, as_text(read_own_file(options.password_file, what), what))
+        login = Login(options.user, as_text(read_private_file(options.password_file, what), what))
     return EtcdStore(
         options.end_points,
         namespace=options.prefix.encode(),
@@ -67,7 +67,7 @@ def open_etcd(options: EtcdOptions) -> EtcdStore:
 
 def found(etcd: Store, founder: str) -> str:
     """Claim the etcd prefix for a new cluster and return its ID, waiting for etcd. Raises errors.Error."""
-    return _patiently(lambda: claim(etcd, founder, timeout_s=_ANSWER_S))
+    return _retry_until_available(lambda: claim(etcd, founder, timeout_s=_ANSWER_S))
 
 
 def cluster_to_join(etcd: Store) -> str:
@@ -82,18 +82,18 @@ def cluster_to_join(etcd: Store) -> str:
             )
         return cluster
 
-    return _patiently(ask)
+    return _retry_until_available(ask)
 
 
-def _patiently(ask: Callable[[], _Answer]) -> _Answer:
-    told = ""
+def _retry_until_available(ask: Callable[[], _Answer]) -> _Answer:
+    logged = ""
     while True:
         try:
             return ask()
         except StoreUnavailableError as error:
-            if _described(error) != told:
-                told = _described(error)
-                log.warning("waiting for etcd: %s", told)
+            if _described(error) != logged:
+                logged = _described(error)
+                log.warning("waiting for etcd: %s", logged)
             time.sleep(_PAUSE_S)
 
 
@@ -128,7 +128,7 @@ class EtcdCoordination(Coordination):
         if not self._copied.is_whole(timeout_s=_ANSWER_S):
             raise StoreUnavailableError("etcd has lost keys of this cluster", hint=_PUT_BACK)
 
-    def look_after(self, replicas: Collection[int] | None) -> str:
+    def maintain(self, replicas: Collection[int] | None) -> str:
         try:
             if self._copied.is_whole(timeout_s=_ANSWER_S):
                 return ""
@@ -136,7 +136,7 @@ class EtcdCoordination(Coordination):
                 return _another_cluster().message
             if replicas is None or not self._knows(replicas):
                 return f"etcd has lost keys of this cluster. {_PUT_BACK}"
-            if self._copied.put_back():
+            if self._copied.restore_keys():
                 log.warning("restored the keys of this cluster that etcd had lost")
         except Error as error:
             return _described(error)
@@ -154,8 +154,8 @@ class EtcdCoordination(Coordination):
         """Do nothing, since the nodes do not replicate etcd."""
 
     @contextmanager
-    def attending(self, member: Member) -> Iterator[Callable[[], bool]]:
-        with KeptLease(self.store, _LEASE_S) as lease:
+    def presence(self, member: Member) -> Iterator[Callable[[], bool]]:
+        with RenewedLease(self.store, _LEASE_S) as lease:
             self.members.announce(member, lease)
             yield lease.is_alive
 

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 
 from duckraft.engine.gateway.services.cluster import ClusterEvent
 
-from .reports import UNWELL, Heard, primary_among
+from .reports import MIN_HEALTH, ReceivedReport, primary_among
 
 _EVENTS = 1000
 _VACANT_S = 1.0
@@ -32,7 +32,7 @@ class Events:
         self._shown = shown
         self._counts = counts
         self._events: deque[ClusterEvent] = deque(maxlen=_EVENTS)
-        self._there: set[str] = set()
+        self._reachable: set[str] = set()
         self._unwell: set[str] = set()
         self._primary = ""
         self._term = 0
@@ -54,34 +54,34 @@ class Events:
 
     def compare(
         self,
-        there: set[str],
-        heard: Mapping[int, Heard],
+        reachable: set[str],
+        heard: Mapping[int, ReceivedReport],
         *,
         awaited: Collection[str] | None = None,
         vacant_s: float = 0.0,
     ) -> None:
         """Record an event for each change since the last call. Only one thread may call this.
 
-        `there` names the reachable nodes, and `heard` has the latest reports. `awaited` names the nodes that should be
-        reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has been no
+        `reachable` names the reachable nodes, and `heard` has the latest reports. `awaited` names the nodes that should
+        be reachable, which excludes drained and removed ones; None means all. `vacant_s` is how long there has been no
         primary.
         """
-        for name in sorted(there - self._there):
+        for name in sorted(reachable - self._reachable):
             self.note_node("present", name, "is reachable")
-        for name in sorted(self._there - there):
+        for name in sorted(self._reachable - reachable):
             if awaited is None or name in awaited:
                 self.note_node("lost", name, "is unreachable")
-        self._there = there
-        reports = [one.report for one in heard.values() if one.report.name in there]
-        unwell = {one.name: ", ".join(one.ailments) for one in reports if one.health < UNWELL}
+        self._reachable = reachable
+        reports = [one.report for one in heard.values() if one.report.name in reachable]
+        unwell = {one.name: ", ".join(one.ailments) for one in reports if one.health < MIN_HEALTH}
         for name in sorted(unwell.keys() - self._unwell):
             self.note_node("unwell", name, f"is unhealthy: {unwell[name]}")
-        for name in sorted((self._unwell - unwell.keys()) & there):
+        for name in sorted((self._unwell - unwell.keys()) & reachable):
             self.note_node("well", name, "is healthy again")
         self._unwell = set(unwell)
         self._compare_primary(heard, vacant_s)
 
-    def _compare_primary(self, heard: Mapping[int, Heard], vacant_s: float) -> None:
+    def _compare_primary(self, heard: Mapping[int, ReceivedReport], vacant_s: float) -> None:
         if vacant_s > _VACANT_S and self._primary and not self._is_vacant:
             self._is_vacant = True
             self.note_node(

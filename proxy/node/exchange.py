@@ -28,7 +28,7 @@ from .links.services import Peer
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from duckraft.engine.gateway.results.shuffle_output import OfferedRows
+    from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput
 
 _SERVICE = "offered-rows"
 _PIECE_S = 5.0
@@ -40,7 +40,7 @@ class Exchange:
 
     def __init__(self, links: Links) -> None:
         self._links = links
-        self._offered: dict[str, OfferedRows] = {}
+        self._offered: dict[str, ShuffleOutput] = {}
         self._outside: Links | None = None
         self._idle: dict[str, socket.socket] = {}
         self._lock = threading.Lock()
@@ -54,7 +54,7 @@ class Exchange:
             while self._idle:
                 self._idle.popitem()[1].close()
 
-    def offer(self, name: str, rows: OfferedRows) -> None:
+    def offer(self, name: str, rows: ShuffleOutput) -> None:
         """Make rows available under a name until `withdraw`."""
         self._offered[name] = rows
 
@@ -66,9 +66,11 @@ class Exchange:
 
     def fetch(self, offers: Sequence[Offer], part: int) -> pa.RecordBatchReader:
         """Stream one partition of each offer. Raises errors.Error, of SQLSTATE class 08 if a node is lost."""
-        from duckraft.engine.gateway.results.shuffle_output import fetched  # Imported lazily: it loads Arrow.
+        from duckraft.engine.gateway.results.shuffle_output import (
+            read_pieces,
+        )  # Imported lazily: it loads Arrow.
 
-        return fetched(self._pieces(offer, part) for offer in offers)
+        return read_pieces(self._pieces(offer, part) for offer in offers)
 
     def _pieces(self, offer: Offer, part: int) -> Iterator[bytes]:
         if (own := self._offered.get(offer.name)) is not None:
@@ -107,10 +109,10 @@ class Exchange:
             return self._outside
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
-        from duckraft.engine.gateway.results.shuffle_output import gone
+        from duckraft.engine.gateway.results.shuffle_output import rows_unavailable_error
 
         name, part = json.loads(request)
         rows = self._offered.get(name)
         if rows is None:
-            raise gone()
+            raise rows_unavailable_error()
         return rows.pieces(part)

@@ -35,7 +35,7 @@ class FailureDetector:
         self._links = links
         self._reports = reports
         self._state = state
-        self._looked_s = time.monotonic()
+        self._ticked_s = time.monotonic()
         self._paused_from_s = self._awake_from_s = 0.0
         """These bound the most recent interval during which this node itself was paused."""
         self._expected_from_s: dict[int, float] = {}
@@ -47,12 +47,12 @@ class FailureDetector:
     def look(self, interval_s: float = math.inf) -> None:
         """Detect whether this node was paused or delayed. This call was due `interval_s` after the previous one."""
         now_s = time.monotonic()
-        elapsed_s = now_s - self._looked_s
+        elapsed_s = now_s - self._ticked_s
         self.delay_s = max(self.delay_s * 0.5 ** (elapsed_s / _DELAY_HALF_LIFE_S), elapsed_s - interval_s)
-        if now_s - self._looked_s > _SILENT_S:
-            self._paused_from_s, self._awake_from_s = self._looked_s, now_s
+        if now_s - self._ticked_s > _SILENT_S:
+            self._paused_from_s, self._awake_from_s = self._ticked_s, now_s
         # Update this last, because until then other threads use it to detect the pause.
-        self._looked_s = now_s
+        self._ticked_s = now_s
 
     def expect(self, numbers: Iterable[int]) -> None:
         """Expect reports from these voters. Those of the first call get no grace period, as they may be long gone."""
@@ -74,14 +74,14 @@ class FailureDetector:
         heard = self._reports.heard().get(number)
         return heard is not None and self._silence_s(heard.heard_s) < self._state.settings.absence_timeout_s
 
-    def is_silent(self, number: int, for_s: float = _SILENT_S) -> bool:
+    def is_unspecified(self, number: int, for_s: float = _SILENT_S) -> bool:
         """Return whether another node that was heard from before has been silent for more than `for_s`."""
         heard_s = self._links.last_heard_s(number)
         return number != self._me and heard_s is not None and self._silence_s(heard_s) > for_s
 
     def answers(self, number: int) -> bool:
         """Return whether a node was heard from recently enough for statements to rely on it."""
-        return self.is_there(number) and not self.is_silent(number, _GONE_S)
+        return self.is_there(number) and not self.is_unspecified(number, _GONE_S)
 
     def slack_s(self) -> float:
         """Return how much longer than `failure_timeout` a node may be silent while its connections are open."""
@@ -94,7 +94,9 @@ class FailureDetector:
         return all(
             number in heard
             and heard[number].report.protocol_version >= PROTOCOL_VERSION
-            and not (heard[number].report.is_full or self._links.is_lost(number) or self.is_silent(number))
+            and not (
+                heard[number].report.is_full or self._links.is_lost(number) or self.is_unspecified(number)
+            )
             for number in numbers
         )
 
@@ -109,14 +111,14 @@ class FailureDetector:
         After a pause, messages such as the news of a new primary may still be unread.
         """
         now_s = time.monotonic()
-        return now_s - self._looked_s <= _SILENT_S < now_s - self._awake_from_s
+        return now_s - self._ticked_s <= _SILENT_S < now_s - self._awake_from_s
 
     def _silence_s(self, heard_s: float) -> float:
         """Return the time since `heard_s`, not counting this node's own most recent pause."""
         now_s = time.monotonic()
         paused_from_s, awake_from_s = self._paused_from_s, self._awake_from_s
-        if now_s - self._looked_s > _SILENT_S:
-            paused_from_s, awake_from_s = self._looked_s, now_s  # This node has only just resumed.
+        if now_s - self._ticked_s > _SILENT_S:
+            paused_from_s, awake_from_s = self._ticked_s, now_s  # This node has only just resumed.
         if heard_s >= awake_from_s:
             return now_s - heard_s
         return now_s - awake_from_s + max(0.0, paused_from_s - heard_s)

@@ -1,7 +1,7 @@
 """This module scores a node's health from its disk, memory, database and responsiveness.
 
 A node that answers its peers but cannot run a statement is unhealthy. Each problem subtracts from a score of 100. No
-caller waits for a hanging disk or database. `office.py` and `events.py` act on the score.
+caller waits for a hanging disk or database. `leadership.py` and `events.py` act on the score.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 
-from duckraft.engine.admin.measurements.machine import Ailment, ailments_of_machine
+from duckraft.engine.admin.measurements.machine import HealthProblem, host_health_problems
 from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.gateway import Gateway
@@ -27,24 +27,24 @@ class Health:
         self._gateway = gateway
         self._asked_s: float | None = None
         """This is when the running probe started, or None if none is running."""
-        self._question: threading.Thread | None = None
+        self._probe_thread: threading.Thread | None = None
         self._answer: Error | None = None
         """This is the error of the last probe, if it failed."""
-        self._outside: list[Ailment] = []
+        self._outside: list[HealthProblem] = []
 
     def look(self) -> None:
         """Start a probe of the machine and the database, unless one is still running."""
         if self._asked_s is None:
             self._asked_s = time.monotonic()
             try:
-                self._question = start_thread(self._ask, name="duckraft-health-question", daemon=True)
+                self._probe_thread = start_thread(self._probe, name="duckraft-health-question", daemon=True)
             except Error as error:
                 self._answer, self._asked_s = error, None
 
     def close(self) -> None:
         """Wait a limited time for the running probe, which must not use the database after that is closed."""
-        if self._question is not None:
-            self._question.join(SLOW_S)
+        if self._probe_thread is not None:
+            self._probe_thread.join(SLOW_S)
 
     def state(self, status: Status, *, is_full: bool, slack_s: float = 0.0) -> tuple[int, tuple[str, ...]]:
         """Return the health score, from 0 (unusable) to 100, and the descriptions of the problems.
@@ -68,10 +68,10 @@ class Health:
         ]
         return max(0, 100 - sum(cost for cost, _ in ailments)), tuple(what for _, what in ailments)
 
-    def _ask(self) -> None:
+    def _probe(self) -> None:
         try:
-            self._outside = ailments_of_machine(self._gateway)
-            with self._gateway.asking(about_rows=False) as connection:
+            self._outside = host_health_problems(self._gateway)
+            with self._gateway.internal_connection(about_rows=False) as connection:
                 duck.rows(connection, "SELECT 42")
             self._answer = None
         except Error as error:

@@ -55,8 +55,8 @@ class HighWaterMarks:
 
     def _ask(self, address: str) -> None:
         try:
-            told = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _ANSWER_S)))
-            for number, marks in told.items():
+            payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _ANSWER_S)))
+            for number, marks in payload.items():
                 self.hear(int(number), marks_of(marks))
         except (Error, ValueError, TypeError, AttributeError) as error:
             log.info("could not get this node's last known log position from %s: %s", address, error)
@@ -106,19 +106,19 @@ class HighWaterMarks:
         """
         asker = peer.node.number
         with self._lock:
-            told = {
+            payload = {
                 number: dict(marks)
                 for number, marks in self._heard.items()
                 if number != self._links.me.number
             }
-        marks = told.setdefault(asker, {})
+        marks = payload.setdefault(asker, {})
         for group, status in self._groups.items():
             now = status()
             if acknowledged := now.matches.get(asker):
                 marks[group] = max(marks.get(group, (0, 0)), (now.term, acknowledged))
-        return [json.dumps(told).encode()]
+        return [json.dumps(payload).encode()]
 
 
-def marks_of(told: Mapping[str, Iterable[int]]) -> Marks:
+def marks_of(payload: Mapping[str, Iterable[int]]) -> Marks:
     """Convert marks from their JSON form. Raises ValueError, TypeError or AttributeError if they are invalid."""
-    return {str(group): (int(term), int(index)) for group, (term, index) in told.items()}
+    return {str(group): (int(term), int(index)) for group, (term, index) in payload.items()}

@@ -26,21 +26,21 @@ from duckraft.engine.errors import (
 from duckraft.engine.replication import base_backup
 
 from ..address import Address
-from . import founding
-from .attendance import Attendance
-from .coordination import Coordination, OwnCoordination
-from .data import Data, copy_files
+from . import bootstrap
+from .coordination import Coordination, RaftCoordination
+from .data_replica import Data, copy_files
 from .directory import COORDINATION_NAME, DATABASE_NAME, NodeDirectory
 from .etcd import EtcdCoordination, cluster_to_join, found, open_etcd
 from .high_water import HighWaterMarks
-from .joining import Admission, join, promote
-from .links.handshake import ITSELF
+from .join_protocol import Admission, join, promote
+from .links.handshake import SELF_CONNECTION
 from .links.identity import Credentials
 from .links.links import Links
+from .liveness import LivenessAnnouncer
 from .options import MemberOptions
 from .secret import read_secret
 
-_LOOK_S = 1.0
+_PROBE_TIMEOUT_S = 1.0
 
 log = logging.getLogger("duckraft.node")
 
@@ -63,7 +63,7 @@ class ClusterMember:
         """Block until the node is a cluster member, without a timeout. Raises errors.Error."""
         self._options = options
         self._running = running
-        self._tell_failed = failed
+        self._on_failure = failed
         self._failure: Error | None = None
         own = options.advertise or options.listen
         others = [address for address in options.join if address != own]
@@ -88,9 +88,9 @@ class ClusterMember:
         prepare(self.links)
         admission = Admission(self.links)
         if founds:
-            self._found()
+            self._bootstrap()
         elif self.directory.is_member:
-            self._come_back()
+            self._rejoin()
         else:
             self._join()
         admission.open(self.coordination, uses_etcd=self._etcd is not None)
@@ -103,21 +103,21 @@ class ClusterMember:
 
     def _failed(self, why: Error) -> None:
         self._failure = why
-        self._tell_failed(why)
+        self._on_failure(why)
 
     def _check(self) -> None:
         """Raise the node's fatal error, such as its removal, to end a wait that might otherwise never finish."""
         if self._failure is not None:
             raise self._failure
 
-    def _found(self) -> None:
+    def _bootstrap(self) -> None:
         """Bootstrap a cluster with only this node. This can start over until the node is recorded as a member."""
         me, options = self.links.me, self._options
-        founding.check(self.directory.path, options.source)
-        self._forget_attempts(keeps_files=founding.has_files(self.directory.path))
-        outline = founding.make_files(self.directory.path, me, options)
+        bootstrap.check(self.directory.path, options.source)
+        self._forget_attempts(keeps_files=bootstrap.has_files(self.directory.path))
+        outline = bootstrap.make_files(self.directory.path, me, options)
         self._coordinate(founds=True)
-        self._take_part()
+        self._start_replica()
         self.address = self._listen()
         while True:
             try:
@@ -126,10 +126,10 @@ class ClusterMember:
             except StoreUnavailableError:
                 continue
         invariant(member.number == me.number, "who founds a cluster is its first member")
-        founding.enter(outline, self.coordination.store, me)
+        bootstrap.apply_outline(outline, self.coordination.store, me)
         addresses = {me.number: self.address}
         self.directory.join(me.cluster, me.number, addresses, uses_etcd=self._etcd is not None)
-        self._attend()
+        self._announce_liveness()
         log.info("%s created a new cluster", self.links.shown(me.name))
 
     def _join(self) -> None:
@@ -143,7 +143,7 @@ class ClusterMember:
         self._follow()
         log.info("%s joined the cluster", self.links.shown(self._options.name))
 
-    def _come_back(self) -> None:
+    def _rejoin(self) -> None:
         """Rejoin the node's cluster after a restart."""
         self._check_is_no_copy()
         # The marks are needed before this node votes or acknowledges anything.
@@ -160,9 +160,9 @@ class ClusterMember:
         """
         place = self.directory.addresses[self.links.me.number]
         try:
-            b"".join(self.links.ask(place, "", b"", _LOOK_S))
+            b"".join(self.links.ask(place, "", b"", _PROBE_TIMEOUT_S))
         except Error as error:
-            if error.sqlstate == ITSELF:
+            if error.sqlstate == SELF_CONNECTION:
                 raise OperationalError(
                     f'node "{self.links.me.name}" is already running at {place} with another copy of '
                     f'"{self.directory.path}"',
@@ -173,12 +173,12 @@ class ClusterMember:
     def _follow(self) -> None:
         """Start replicating from the local files, first copying them from the primary if there are none."""
         self._coordinate()
-        self._attend()  # This must precede any request, since the peers may not know this node's address.
+        self._announce_liveness()  # This must precede any request, since the peers may not know this node's address.
         if not self._files.exists():
             self.directory.begin_copy()
             others = self.directory.addresses.keys() - {self.links.me.number}
             copy_files(self._files, self.links, sorted(others), self._check)
-        self._take_part()
+        self._start_replica()
         if self.directory.is_copied:
             # Until it has caught up, the node uses the Raft membership from the time of the copy.
             self.data.catch_up(self._check)
@@ -188,14 +188,14 @@ class ClusterMember:
     def _coordinate(self, *, founds: bool = False) -> None:
         directory = self.directory.path / COORDINATION_NAME
         self.coordination: Coordination = self._running.enter_context(
-            OwnCoordination(directory, self.links, self.high_water, founds=founds)
+            RaftCoordination(directory, self.links, self.high_water, founds=founds)
             if self._etcd is None
             else EtcdCoordination(self._etcd, self.links.me.cluster, directory)
         )
 
-    def _attend(self) -> None:
+    def _announce_liveness(self) -> None:
         self._running.enter_context(
-            Attendance(
+            LivenessAnnouncer(
                 self.directory,
                 self.links,
                 self.coordination,
@@ -206,7 +206,7 @@ class ClusterMember:
             )
         )
 
-    def _take_part(self) -> None:
+    def _start_replica(self) -> None:
         options = self._options
         self.data = self._running.enter_context(
             Data(
@@ -242,7 +242,7 @@ class ClusterMember:
         """Delete the files left by failed attempts to become a member."""
         for name in (COORDINATION_NAME,) if keeps_files else (COORDINATION_NAME, DATABASE_NAME):
             shutil.rmtree(self.directory.path / name, ignore_errors=True)
-        founding.forget_groups(self.directory.path)
+        bootstrap.forget_groups(self.directory.path)
 
 
 def set_files_aside(data: Path) -> None:

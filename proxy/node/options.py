@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.lazy import dataclass
 
-from ..serving import ClientOptions
+from ..lifecycle import ClientOptions
 from .links.identity import NodeTls
 
 if TYPE_CHECKING:

@@ -11,21 +11,21 @@ from duckraft.engine.consensus.coordination.membership import Member
 from duckraft.engine.gateway.services.cluster import NodeState, ReplicaState
 from duckraft.engine.replication.replica import Replica
 
-from .duties import IMMEDIATE, RECOVERY, Duties
+from .background_tasks import IMMEDIATE, RECOVERY, BackgroundTasks
 from .reports import primary_among
 
 
 class Overview:
     """An `Overview` summarizes the reports that one node has received. It is thread-safe."""
 
-    def __init__(self, replica: Replica, duties: Duties) -> None:
+    def __init__(self, replica: Replica, duties: BackgroundTasks) -> None:
         self._replica = replica
         self._duties = duties
 
     def nodes(self) -> Sequence[NodeState]:
         """Return the state of each member, sorted by name."""
         heard, state = self._duties.reports.heard(), self._duties.state
-        coordinator, primary = self._duties.coordinator(), self._duties.vacancy.primary()
+        coordinator, primary = self._duties.coordinator(), self._duties.primary_monitor.primary()
 
         def of(member: Member) -> NodeState:
             last = heard.get(member.number)
@@ -53,7 +53,7 @@ class Overview:
         """Return the state of each member's replica, sorted by name."""
         reports, detector = self._duties.reports, self._duties.detector
         heard, membership = reports.heard(), self._replica.journal.driver.status().membership
-        primary, latest = self._duties.vacancy.primary(), primary_among(heard)
+        primary, latest = self._duties.primary_monitor.primary(), primary_among(heard)
         newest = None if latest is None else heard[latest].report
         behind_bytes = (None if newest is None else newest.behind_bytes) or {}
 

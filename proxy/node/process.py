@@ -3,7 +3,7 @@
 Components are always closed in reverse order of their start. A node that needs a new copy of the database, or whose
 disk was full, restarts itself at the same addresses. A node that stops gracefully hands over its leadership first.
 
-See `member.py` for membership, `duckraft.proxy.serving` for clients, and `shell` for the options.
+See `member.py` for membership, `duckraft.proxy.lifecycle` for clients, and `shell` for the options.
 """
 
 from __future__ import annotations
@@ -24,33 +24,33 @@ from duckraft.engine.replication.failures import BaseBackupNeededError
 from duckraft.engine.retry import until
 
 from ..address import Address
+from ..lifecycle import Announce, prepare_process, serve_clients
 from ..server import Server
-from ..serving import Announce, prepare_process, serve_clients
 from ..tls import certificates_in
 from .alerts import SharedAlerts
-from .archiving import ClusterArchiving
+from .archive_coordinator import ArchiveCoordinator
+from .background_tasks import BackgroundTasks
 from .balancer import Balancer
 from .cluster import NodeCluster
-from .duties import Duties
-from .groups.archiving import GroupArchiving
+from .groups.archive_service import ArchiveService
 from .groups.condition import serve_condition
 from .groups.groups import NodeGroups
-from .groups.settling import Settling
-from .groups.spreading import Spreading
-from .groups.standing import Told
-from .groups.upkeep import Home
-from .groups.warming import warm_up
+from .groups.maintenance import MetadataGroupView
+from .groups.member_status import StatusService
+from .groups.recovery import GroupRecovery
+from .groups.restore_placement import RestorePlacement
+from .groups.warmup import warm_up
 from .links.links import Links
 from .member import ClusterMember, set_files_aside
 from .memory_share import MemoryShare
 from .options import NodeOptions
-from .repeating import Repeating
+from .periodic_task import PeriodicTask
 from .sessions import NodeSessions
 
 _HAND_OVER_S = 6.0
 _LEADER_S = 0.4
 """This is longer than a heartbeat takes to arrive, and shorter than an election."""
-_ROOM_S = 10.0
+_DISK_FULL_RETRY_S = 10.0
 _SPREAD_S = 2.0
 _MEMORY_S = 2.0
 _TASKS_S = 2.0
@@ -109,8 +109,8 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
             if error.sqlstate != _DISK_FULL or not has_served:
                 raise
             # A checkpoint filled the disk, so DuckDB must restart. The commits are safe in the Raft log.
-            log.warning("restarting in %g s: %s", _ROOM_S, error.message)
-            time.sleep(_ROOM_S)
+            log.warning("restarting in %g s: %s", _DISK_FULL_RETRY_S, error.message)
+            time.sleep(_DISK_FULL_RETRY_S)
         if any(addresses.values()):
             postgres, lines, quack = (tuple(addresses[name]) for name in ("postgres", "lines", "quack"))
             http = next(iter(addresses["http"]), None)
@@ -120,48 +120,48 @@ def run_node(options: NodeOptions, announce: Announce) -> bool:
 
 def _run(options: NodeOptions, announce: Announce) -> bool:
     """Assemble the node and run it until it stops. Return whether a restart was requested."""
-    ending = Ending()
+    ending = ShutdownControl()
     with ExitStack() as running:
         sessions: list[NodeSessions] = []
-        told: list[Told] = []
-        archiving: list[GroupArchiving] = []
+        told: list[StatusService] = []
+        archiving: list[ArchiveService] = []
 
         def prepare(links: Links) -> None:
             sessions.append(NodeSessions(links))
-            told.append(Told(links))
-            archiving.append(GroupArchiving(links))
+            told.append(StatusService(links))
+            archiving.append(ArchiveService(links))
 
         member = ClusterMember(options.member, running, prepare=prepare, failed=ending.fail)
         running.callback(sessions[0].exchange.close)
         if (tls := options.member.tls) is not None:
             files = {"node": tls.certificate, "node authority": tls.authority}
             member.data.replica.gateway.certificates["nodes"] = certificates_in(files)
-        duties = _take_up(member, sessions[0], ending)
+        duties = _attach_cluster(member, sessions[0], ending)
         running.callback(duties.close)
-        duties.office.is_serving = not member.has_come_back
-        member.data.on_role = duties.notice_change
+        duties.leadership.is_serving = not member.has_come_back
+        member.data.on_role = duties.record_write
         told[0].know(member.data.replica, duties)
         processes = options.processes
         if options.group_program:
-            spreading = Spreading(member.data.database, member.coordination.store)
+            spreading = RestorePlacement(member.data.database, member.coordination.store)
             groups = _groups(member, options, duties, spreading)
             running.callback(groups.close)
             processes = groups.processes
             member.data.replica.gateway.groups = groups
-            settling = Settling(member.data.database, groups.condition)
+            settling = GroupRecovery(member.data.database, groups.condition)
             running.callback(settling.close)
             groups.on_loss = settling.hurry
             duties.watchers.append(settling.hurry)
             running.callback(
-                ClusterArchiving(member.data.replica.gateway, groups, lambda: duties.state.texts).close
+                ArchiveCoordinator(member.data.replica.gateway, groups, lambda: duties.state.texts).close
             )
-            running.callback(Repeating("restored groups", spreading.look, _SPREAD_S).close)
+            running.callback(PeriodicTask("restored groups", spreading.look, _SPREAD_S).close)
         if processes is not None:
             share = MemoryShare(member.data.replica.gateway, processes)
-            running.callback(Repeating("memory share", share.adjust, _MEMORY_S).close)
+            running.callback(PeriodicTask("memory share", share.adjust, _MEMORY_S).close)
         if options.member.cluster is None:
             running.callback(lambda: member.data.database.close_tasks())
-            tasks = Repeating("tasks", member.data.database.resume_tasks, _TASKS_S)
+            tasks = PeriodicTask("tasks", member.data.database.resume_tasks, _TASKS_S)
             running.callback(tasks.close)
             duties.watchers.append(tasks.wake)  # Statements may be waiting at a task's fence.
             note = partial(duties.events.note, "balancing", options.member.name)
@@ -175,17 +175,17 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
         def begin(server: Server) -> None:
             ending.begin(server)
             sessions[0].serve(server)
-            duties.office.is_serving = True
-            duties.notice_change()
+            duties.leadership.is_serving = True
+            duties.record_write()
 
         def end() -> None:
             """Hand over leadership of the database and the coordination store before a graceful stop."""
             if ending.reason is None:
-                duties.office.is_serving = False
-                duties.notice_change()
+                duties.leadership.is_serving = False
+                duties.record_write()
                 with suppress(OperationalError):
                     if member.data.replica.is_primary:
-                        duties.office.hand_over(None, _HAND_OVER_S)
+                        duties.leadership.hand_over(None, _HAND_OVER_S)
                 member.coordination.hand_over()
 
         member.data.wait_until_ready(lambda: ending.reason is not None)
@@ -204,11 +204,13 @@ def _is_restarted(member: ClusterMember) -> bool:
     return was_stopped and until(lambda: driver.status().leader not in (None, me), _LEADER_S)
 
 
-def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> Duties:
+def _attach_cluster(
+    member: ClusterMember, sessions: NodeSessions, ending: ShutdownControl
+) -> BackgroundTasks:
     """Connect the database to its cluster, and start and return the node's background tasks."""
     coordination, replica = member.coordination, member.data.replica
     configuration = ClusterConfiguration(coordination.store)
-    duties = Duties(
+    duties = BackgroundTasks(
         member.links,
         replica,
         coordination,
@@ -232,7 +234,9 @@ def _take_up(member: ClusterMember, sessions: NodeSessions, ending: Ending) -> D
     return duties
 
 
-def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreading: Spreading) -> NodeGroups:
+def _groups(
+    member: ClusterMember, options: NodeOptions, duties: BackgroundTasks, spreading: RestorePlacement
+) -> NodeGroups:
     """Start managing this node's part of the replication groups."""
     replica = member.data.replica
     return NodeGroups(
@@ -240,12 +244,14 @@ def _groups(member: ClusterMember, options: NodeOptions, duties: Duties, spreadi
         member.credentials,
         options,
         GroupRecords(member.coordination.store),
-        replica.gateway.access.may_everything,
-        Home(lambda: replica.is_primary, duties.state.values, lambda: duties.state.members, spreading.is_due),
+        replica.gateway.access.is_unrestricted,
+        MetadataGroupView(
+            lambda: replica.is_primary, duties.state.values, lambda: duties.state.members, spreading.is_due
+        ),
     )
 
 
-class Ending:
+class ShutdownControl:
     """This class stops the process gracefully on a failure or restart. Any thread may call `fail` and `restart`."""
 
     def __init__(self) -> None:

@@ -1,7 +1,7 @@
 """This module exchanges status reports a few times a second, so that every node knows the state of all nodes.
 
 `heard` returns cached reports with their arrival times. Only `catalog_formats` waits for another node. `cluster.py`,
-`office.py` and `events.py` act on the reports.
+`leadership.py` and `events.py` act on the reports.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _FIRST_REPORT_S = 3.0
 _HISTORY_S = 600.0
 _BEHIND_S, _HANGS_S = 2.0, 10.0
 """Loads wait for a replica whose lag is between these bounds. Beyond them it counts as hung, and delays nothing."""
-UNWELL = 50
+MIN_HEALTH = 50
 """A node whose health is below this should not serve if another node can."""
 _CLOCK = "clock"
 """This field of a report has the Unix time at which it was sent."""
@@ -52,7 +52,7 @@ class Report:
     - `marks` are the high-water marks of its logs (`high_water.py`).
     - `has_leader` means that it is the Raft leader or hears from one. Older versions do not report this.
     - `operations_version` is the newest version of WAL operations that it can replay.
-    - `protocol_version` is its `PROTOCOL_VERSION`, and `is_serving` its `Office.is_serving`.
+    - `protocol_version` is its `PROTOCOL_VERSION`, and `is_serving` its `Leadership.is_serving`.
     - `delay_s` is the longest that its threads have recently waited for a CPU.
     - `catalog_format` is the newest format that it can read, or 0 from versions that do not report it.
     """
@@ -84,7 +84,7 @@ _FIELDS = tuple(one.name for one in fields(Report))
 
 
 @dataclass(frozen=True, slots=True)
-class Heard:
+class ReceivedReport:
     """This is a report with its arrival time (`time.monotonic`), and how far the sender's clock was ahead."""
 
     report: Report
@@ -92,7 +92,7 @@ class Heard:
     clock_ahead_s: float = 0.0
 
 
-def primary_among(heard: Mapping[int, Heard]) -> int | None:
+def primary_among(heard: Mapping[int, ReceivedReport]) -> int | None:
     """Return the node that claims to be primary in the highest term, or None. A deposed one may still claim it."""
     terms = {number: one.report.term for number, one in heard.items() if one.report.is_primary}
     return max(terms, key=terms.__getitem__, default=None)
@@ -104,7 +104,7 @@ class Reports:
     def __init__(self, links: Links, own: Callable[[], Report]) -> None:
         self._links = links
         self._own = own
-        self._heard: dict[int, Heard] = {}
+        self._heard: dict[int, ReceivedReport] = {}
         self._history: deque[tuple[float, int]] = deque()
         """These (time, position) pairs record the primary's reported progress."""
         self._term = 0
@@ -124,7 +124,7 @@ class Reports:
             self._heard.pop(number, None)
         return own
 
-    def heard(self) -> Mapping[int, Heard]:
+    def heard(self) -> Mapping[int, ReceivedReport]:
         """Return the latest report of each node, including this one, by node number."""
         return dict(self._heard)
 
@@ -163,11 +163,11 @@ class Reports:
 
     def _receive(self, sender: int, message: bytes) -> None:
         try:
-            told = json.loads(message)
-            ahead_s = told[_CLOCK] - time.time()
-            known = {name: told[name] for name in _FIELDS if name in told}
-            marks = marks_of(told.get("marks", {}))
-            report = Report(**{**known, "ailments": tuple(told["ailments"]), "marks": marks})
+            payload = json.loads(message)
+            ahead_s = payload[_CLOCK] - time.time()
+            known = {name: payload[name] for name in _FIELDS if name in payload}
+            marks = marks_of(payload.get("marks", {}))
+            report = Report(**{**known, "ailments": tuple(payload["ailments"]), "marks": marks})
         except (ValueError, TypeError, KeyError, AttributeError) as error:
             log.warning("invalid status report from %s: %s", self._links.describe(sender), error)
             return
@@ -176,7 +176,7 @@ class Reports:
     def _note(self, number: int, report: Report, ahead_s: float = 0.0) -> None:
         now_s = time.monotonic()
         with self._arrival:
-            self._heard[number] = Heard(report, now_s, ahead_s)
+            self._heard[number] = ReceivedReport(report, now_s, ahead_s)
             self._arrival.notify_all()
         if not report.is_primary or report.term < self._term:
             return  # A deposed primary claims the role until it learns of its successor.

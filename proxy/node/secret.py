@@ -33,10 +33,10 @@ def read_secret(directory: Path, file: Path | None, *, makes: bool) -> bytes:
             make_secret(path)
         except OSError as error:
             raise file_error(error, f'cannot create the cluster secret file "{path}"') from None
-    return read_own_file(path, "the cluster secret file")
+    return read_private_file(path, "the cluster secret file")
 
 
-def read_own_file(path: Path, what: str) -> bytes:
+def read_private_file(path: Path, what: str) -> bytes:
     """Read an owner-only file, stripping a byte order mark and outer whitespace. Raises OperationalError."""
     try:
         mode, content = path.stat().st_mode, path.read_bytes().removeprefix(codecs.BOM_UTF8).strip()

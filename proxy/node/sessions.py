@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any
 from duckraft.engine.cluster.distributed.connections.load_stream import LoadStream
 from duckraft.engine.errors import Error, InterfaceError, OperationalError, ProgrammingError
 from duckraft.engine.executor import fencing
-from duckraft.engine.executor.remote.failover_wait import refusal
+from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.executor.remote.session import primary_changed
 from duckraft.engine.gateway.participants.markers import is_coordinator
 from duckraft.engine.gateway.results.lossless import lossless
@@ -40,7 +40,7 @@ from duckraft.engine.node_requests import Execute, Request
 from duckraft.engine.parser.lexer import first_word
 from duckraft.engine.parser.statement import Statement
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import HANDED_IN, Piece, stream_pieces, unpacked
+from duckraft.engine.storage.rows import INPUT_ROWS, Piece, stream_pieces, unpacked
 from duckraft.engine.tasks import BLOCKING, Task, complete
 from duckraft.engine.types import Column, Parameters, Row
 
@@ -49,12 +49,12 @@ from ..client.target import Target
 from ..client.wire import Wire
 from ..connection import ConnectionLost
 from ..lines import requests
-from ..lines.connection import Job, LinesConnection, Message, wishes_of
+from ..lines.connection import Job, LinesConnection, Message, result_format_of
 from ..lines.framing import Frame, frame_header
 from ..lines.states import State
 from ..server import Server
 from . import legacy_protocol, request_codec
-from .carried_time import Carrier, CarryingWire
+from .clock_propagation import ClockPropagator, ClockWire
 from .exchange import Exchange
 from .links.links import Links
 from .links.services import Peer
@@ -101,20 +101,20 @@ class NodeSessions:
 
     def open_as_its_own(self, node: int, client: Client, timeout_s: float) -> NodeSession:
         """Open a session like `open`, but as one of that node's own clients, which need not know the primary."""
-        told = asdict(client)
-        del told["role"]  # The role can change, so it is sent later as a setting.
+        fields = asdict(client)
+        del fields["role"]  # The role can change, so it is sent later as a setting.
         if client.identity == client.user.lower():
-            del told["identity"]  # Older nodes assume this identity, and do not know the field.
+            del fields["identity"]  # Older nodes assume this identity, and do not know the field.
         if not client.is_reader:
-            del told["is_reader"]
+            del fields["is_reader"]
         try:
-            connected, service = self._connect(node, json.dumps(told).encode(), timeout_s)
+            connected, service = self._connect(node, json.dumps(fields).encode(), timeout_s)
         except OperationalError as error:
             raise OperationalError(
                 error.message, sqlstate="57P03", detail=error.detail, hint=error.hint, retryable=True
             ) from None
         connected.setblocking(False)
-        wire = CarryingWire(Target(f"node-{node}", sslmode="disable"), connected)
+        wire = ClockWire(Target(f"node-{node}", sslmode="disable"), connected)
         wire.established()
         wire.max_line_bytes = _LINE_BYTES_MAX
         wire.takes_arrow, wire.takes_frames = (
@@ -134,7 +134,7 @@ class NodeSessions:
                 return self._links.open_socket(node, service, argument, timeout_s), service
         return self._links.open_socket(node, _SERVICES[-1], argument, timeout_s), _SERVICES[-1]
 
-    def has_some(self, node: int) -> bool:
+    def has_open_sessions(self, node: int) -> bool:
         """Return whether this node has open sessions on another node."""
         return not all(session.was_closed for session in list(self._opened.get(node, ())))
 
@@ -145,8 +145,8 @@ class NodeSessions:
 
     def _take(self, peer: Peer, argument: bytes, connected: socket.socket) -> None:
         """Accept an incoming socket for one session. Runs in a worker."""
-        told = json.loads(argument)
-        client = Client(**{"identity": told["user"].lower(), **told})
+        fields = json.loads(argument)
+        client = Client(**{"identity": fields["user"].lower(), **fields})
         try:
             server = self._server.result(_STARTED_S)
             connected.setblocking(False)
@@ -204,14 +204,14 @@ class NodeSession(RemoteSession):
                 return self._submit_to_legacy(batch, arrow, rows)
             return (
                 yield from self._round_trip(
-                    request_codec.encode(batch) | self._wishes(arrow), batch[-1].sql, rows
+                    request_codec.encode(batch) | self._format_options(arrow), batch[-1].sql, rows
                 )
             )
         except InterfaceError:
             if not (self.whose and self.closed):
                 raise
             # Another thread has closed the session since its last use. Nothing was sent.
-            raise refusal(f"{self.whose} is unavailable: its primary is unreachable") from None
+            raise no_primary_error(f"{self.whose} is unavailable: its primary is unreachable") from None
         except OperationalError as error:
             if self.whose and error.sqlstate == "57P03":
                 error.message = f"{self.whose} is unavailable: {error.message}"
@@ -254,10 +254,10 @@ class NodeSession(RemoteSession):
         else:
             self._send(requests.rows_request(stream, frames=False))
 
-    def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
+    def offer(self, request: Execute, *, is_partitioned: bool) -> Offer:
         """Run a query on the other node, and offer its rows for third nodes to fetch. Raises errors.Error."""
         name = secrets.token_hex(16)
-        sizes = self._exchanging({"offer": name, "is_dealt": is_dealt}, request)
+        sizes = self._exchanging({"offer": name, "is_dealt": is_partitioned}, request)
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
@@ -293,7 +293,7 @@ class NodeSession(RemoteSession):
         finally:
             self._exchange = None
 
-    def _wishes(self, arrow: WantsArrow | None) -> dict[str, Any]:
+    def _format_options(self, arrow: WantsArrow | None) -> dict[str, Any]:
         if self._exchange is not None:
             return {"exchange": self._exchange}
         if arrow is lossless:
@@ -301,7 +301,7 @@ class NodeSession(RemoteSession):
         if isinstance(arrow, Always) and arrow.is_exact:
             return {"arrow": True}  # Nodes of earlier versions understand this form too.
         # A node knows the format in advance, so rows are never held.
-        return {} if arrow is None else super()._wishes(arrow)
+        return {} if arrow is None else super()._format_options(arrow)
 
     @property
     def was_closed(self) -> bool:
@@ -334,9 +334,9 @@ class NodeConnection(LinesConnection):
         """The released session waits for adoption under this secret."""
         self._load: LoadStream | None = None
         self._state = State.READY
-        self.is_heard_first = False
+        self.defers_admission = False
         self._reader = requests.Reader(_LINE_BYTES_MAX, self._read)
-        self._carrier = Carrier()
+        self._carrier = ClockPropagator()
 
     def _read(self, line: bytes) -> requests.Request | None:
         if line.startswith(request_codec.START):
@@ -365,7 +365,7 @@ class NodeConnection(LinesConnection):
     def _serve(self, job: Job) -> Task[None]:
         self.listening.statements += 1
         try:
-            result = yield from self.session.submit(job.request.batch, wishes_of(job.request))
+            result = yield from self.session.submit(job.request.batch, result_format_of(job.request))
             is_short = not (result.streaming or result.comes_as_arrow or self.session.context.notices)
             if is_short and (not result.columns or self.session.context.execution.is_point):
                 rows = result.fetchall() if result.columns else []
@@ -420,12 +420,12 @@ class NodeConnection(LinesConnection):
             return self._begin_load(batch)
         if request.exchange is not None:
             return self._exchanging(batch, request.exchange)
-        if self._sent is None or HANDED_IN not in sql:
-            return self._submit(batch, wishes_of(request))
+        if self._sent is None or INPUT_ROWS not in sql:
+            return self._submit(batch, result_format_of(request))
         # If this raises, the rows are kept for the retry.
         fencing.check(self.session.context, Statement(sql))
         try:
-            return self._submit(batch, wishes_of(request), self._sent.reader())
+            return self._submit(batch, result_format_of(request), self._sent.reader())
         finally:
             self._forget_rows()
 
@@ -454,9 +454,9 @@ class NodeConnection(LinesConnection):
         finally:
             self._forget_rows()
 
-    def _keep(self, data: bytes | Frame) -> None:
+    def _store_upload(self, data: bytes | Frame) -> None:
         if self._load is None or not data:
-            super()._keep(data)
+            super()._store_upload(data)
             return
         for batch in unpacked(data):
             self._load.put(batch)
@@ -470,13 +470,13 @@ class NodeConnection(LinesConnection):
     def _after_statements(self) -> None:
         """Keep the uploaded rows, because preparatory statements may precede the one that reads them."""
 
-    def _exchanging(self, batch: Sequence[Request], told: Mapping[str, Any]) -> Result:
+    def _exchanging(self, batch: Sequence[Request], fields: Mapping[str, Any]) -> Result:
         """Offer a query's rows, read other nodes' offers, or hand the session over. Raises errors.Error."""
-        if "release" in told or "adopt" in told:
-            self._hand_over(told)
+        if "release" in fields or "adopt" in fields:
+            self._hand_over(fields)
             return Result((), "HANDOVER")
-        if "take" in told:
-            rows = self._offers.fetch([Offer(**one) for one in told["take"]], told["part"])
+        if "take" in fields:
+            rows = self._offers.fetch([Offer(**one) for one in fields["take"]], fields["part"])
             with rows:
                 return self._submit(batch, None, rows)
         # Imported lazily: it loads Arrow.
@@ -484,22 +484,22 @@ class NodeConnection(LinesConnection):
 
         self._withdraw()
         result = self._submit(batch, exactly)
-        offered = offer(result, self.server.database.gateway.scratch.path, is_dealt=told["is_dealt"])
-        self._offer = told["offer"]
+        offered = offer(result, self.server.database.gateway.scratch.path, is_partitioned=fields["is_dealt"])
+        self._offer = fields["offer"]
         self._offers.offer(self._offer, offered)
         columns = Column("rows", "BIGINT"), Column("bytes", "BIGINT")
         return Result(columns, result.tag, rows=[(offered.rows, offered.bytes)])
 
-    def _hand_over(self, told: Mapping[str, str]) -> None:
+    def _hand_over(self, fields: Mapping[str, str]) -> None:
         """Release this connection's session, or adopt a released one.
 
         The connection that removes a session from the registry owns it: the new one, or the old one as it ends.
         """
         released, session = self._all_released, self.session
-        if "release" in told:
-            self._released, self._session = told["release"], None
+        if "release" in fields:
+            self._released, self._session = fields["release"], None
             released[self._released] = session
-        elif (adopted := released.pop(told["adopt"], None)) is not None:
+        elif (adopted := released.pop(fields["adopt"], None)) is not None:
             self._session = adopted
             session.close()
         else:

@@ -23,12 +23,12 @@ from duckraft.engine.parser.literals import selects_literals
 from duckraft.engine.parser.split import split_script
 from duckraft.engine.parser.value_rows import with_first_row
 from duckraft.engine.postgres.preparation import (
-    DEFINITIONS,
-    OUTSIDE,
+    DDL_KINDS,
+    NON_TRANSACTIONAL_KINDS,
     Preparer,
     check_columns,
-    is_silent,
-    leaves_nothing,
+    is_side_effect_free,
+    returns_no_rows,
 )
 from duckraft.engine.tasks import BLOCKING, Task
 from duckraft.engine.transactions.transaction import State
@@ -39,15 +39,15 @@ from ..server import RUN_WHILE_PAUSED, Listening
 from . import cached_series, messages, writer
 from .link import Link
 from .portal import Portal
-from .prepared_statements import Prepared, decoded, notice_run
+from .prepared_statements import Prepared, decode_parameters, record_execution
 from .repeated_inserts import ANSWERS, TAG, insert_ahead
 from .row_stream import RowStream
 from .shapes import shape_of, shape_of_text
 from .state import ClientState
-from .statements.copying import CopyIn, CopyOut
+from .statements.copy_statements import CopyIn, CopyOut
 from .statements.cursors import Fetch
-from .statements.ending import begins_or_ends, find_transaction
-from .statements.finding import find
+from .statements.recognizer import find
+from .statements.session_commands import begins_or_ends, find_transaction
 from .statements.tags import tag, tag_of_no_rows
 
 _BARE_WORDS = re.compile(r"[A-Za-z ,;]+")
@@ -69,7 +69,7 @@ class Backend:
         self._portals: dict[str, Portal] = {}
         self._implicit = False
         """This is True if the open transaction was begun by the backend rather than the client."""
-        self.repeats = False
+        self.is_cacheable = False
         """The connection sets this flag, and the backend clears it when a response is not safe to cache."""
 
     def handle(self, message: messages.Message) -> None:
@@ -86,7 +86,7 @@ class Backend:
             self._failed(message, as_error(error))
 
     def try_cached(self, data: bytes) -> bytes | Task[None] | None:
-        """Implement `Speaking.answer_at_once` for a series of messages that has a cached plan."""
+        """Implement `WireProtocol.answer_at_once` for a series of messages that has a cached plan."""
         if (series := cached_series.find(data, self._state, self._portals)) is None:
             return None
         if (answer := series.try_answer()) is None:
@@ -133,12 +133,12 @@ class Backend:
         self._state.resume()
         statements = _statements(message.sql)
         if len(statements) != 1 or not selects_literals(statements[0]):
-            self.repeats = False
+            self.is_cacheable = False
         if not statements:
             self._link.send(writer.empty_query())
         for sql in statements:
             prepared = self._preparer.prepare(sql, ())
-            self._enter(prepared, alone=len(statements) == 1)
+            self._manage_implicit_transaction(prepared, alone=len(statements) == 1)
             self._run_simple(prepared)
             self._settle()
         self._commit_implicit()
@@ -168,7 +168,7 @@ class Backend:
     # Extended query.
 
     def _parse(self, message: messages.Parse) -> None:
-        self.repeats = False
+        self.is_cacheable = False
         self._state.resume()
         if not message.name:
             self._statements.pop("", None)
@@ -189,7 +189,7 @@ class Backend:
     def _bind(self, message: messages.Bind) -> None:
         prepared = self._statement(message.statement)
         if not prepared.is_literal:
-            self.repeats = False
+            self.is_cacheable = False
         if message.portal and (
             message.portal in self._portals or self._state.cursors.find(message.portal) is not None
         ):
@@ -201,7 +201,9 @@ class Backend:
                 sqlstate="08P01",
             )
         self._close_portal(message.portal)
-        values = decoded(message.values, prepared.types, message.formats) if message.values else None
+        values = (
+            decode_parameters(message.values, prepared.types, message.formats) if message.values else None
+        )
         self._portals[message.portal] = Portal(prepared, values, message.result_formats)
         self._link.send(writer.bind_complete())
 
@@ -216,11 +218,11 @@ class Backend:
             return
         portal = self._portal(message.name)
         prepared = portal.prepared
-        if portal.shape is None and not is_silent(prepared):
+        if portal.shape is None and not returns_no_rows(prepared):
             columns = self._preparer.known_columns(prepared)
             if columns is None:
                 # Only running the statement reveals its columns. Writes are never run here.
-                self._enter(prepared, alone=self._is_alone(message.name))
+                self._manage_implicit_transaction(prepared, alone=self._is_alone(message.name))
                 portal.result = self._start(prepared, portal.values)
                 columns = portal.result.columns
             if columns:
@@ -248,14 +250,18 @@ class Backend:
             self._link.send(writer.command_complete(portal.rest))
             return
         if isinstance(prepared.own, CopyIn | CopyOut):
-            self._enter(prepared, alone=self._is_alone())
+            self._manage_implicit_transaction(prepared, alone=self._is_alone())
             portal.over = True
             self._copy(prepared, prepared.own)
             self._settle()
             return
         if portal.result is None:
-            self._enter(prepared, alone=self._is_alone())
-            if prepared.kind is StatementKind.INSERT and not message.portal and self._repeat(portal):
+            self._manage_implicit_transaction(prepared, alone=self._is_alone())
+            if (
+                prepared.kind is StatementKind.INSERT
+                and not message.portal
+                and self._try_batch_insert(portal)
+            ):
                 return
             portal.result = self._start(prepared, portal.values)
         result = portal.result
@@ -274,11 +280,11 @@ class Backend:
         portal.over, portal.result, portal.rows = True, None, None
         if result.columns:
             portal.rest = tag_of_no_rows(result)
-        notice_run(self._state, self._preparer, prepared, portal.formats)
+        record_execution(self._state, self._preparer, prepared, portal.formats)
         self._complete(tag(result, count))
         self._settle()
 
-    def _repeat(self, portal: Portal) -> bool:
+    def _try_batch_insert(self, portal: Portal) -> bool:
         """Try to batch an INSERT with its pipelined repetitions and answer them all. Return whether it did."""
         link, values = self._link, portal.values or ()
         count = insert_ahead(self._state, portal.prepared, values, link.peek, self._preparer.in_duckdb)
@@ -291,7 +297,7 @@ class Backend:
         return count > 0
 
     def _close(self, message: messages.Close) -> None:
-        self.repeats = False
+        self.is_cacheable = False
         if message.kind == "S":
             self._statements.pop(message.name, None)
         elif message.name in self._portals:
@@ -336,7 +342,7 @@ class Backend:
         self._begin_statement(prepared)
         if prepared.kind is StatementKind.TRANSACTION:
             return self._transact(prepared.sql)
-        if prepared.kind not in DEFINITIONS:
+        if prepared.kind not in DDL_KINDS:
             return self._preparer.run(prepared, values)
         with self._state.defining(prepared.sql):
             return self._preparer.run(prepared, values)
@@ -404,7 +410,7 @@ class Backend:
 
     # Implicit transactions.
 
-    def _enter(self, prepared: Prepared, *, alone: bool) -> None:
+    def _manage_implicit_transaction(self, prepared: Prepared, *, alone: bool) -> None:
         """Begin or commit the implicit transaction, as the statement that is about to run requires.
 
         A read that would see the same data without a transaction does not begin one, so it can be retried if its node
@@ -412,10 +418,13 @@ class Backend:
         """
         if prepared.kind is StatementKind.TRANSACTION:
             return
-        if prepared.kind in OUTSIDE:
+        if prepared.kind in NON_TRANSACTIONAL_KINDS:
             self._commit_implicit()
         elif not alone and not self._implicit and not self._state.in_transaction:
-            if leaves_nothing(prepared) and self._state.session.context.default_isolation.sees_anew:
+            if (
+                is_side_effect_free(prepared)
+                and self._state.session.context.default_isolation.has_statement_snapshots
+            ):
                 return
             self._state.session.execute("BEGIN")
             self._implicit = True
@@ -442,7 +451,7 @@ class Backend:
 
     def _failed(self, message: messages.Message, error: Error) -> None:
         self._counts.errors += 1
-        self.repeats = False
+        self.is_cacheable = False
         if self._implicit:
             self._implicit = False
             self._roll_back()
@@ -460,17 +469,17 @@ class Backend:
         except Error:
             log.exception("unexpected error while rolling back")
 
-    def _complete(self, told: str) -> None:
+    def _complete(self, command_tag: str) -> None:
         """Send pending notices, and then CommandComplete with the given tag."""
         for notice in self._state.take_notices():
-            self.repeats = False
+            self.is_cacheable = False
             self._link.send(writer.notice(notice))
-        self._link.send(writer.command_complete(told))
+        self._link.send(writer.command_complete(command_tag))
 
     def _settle(self) -> None:
         """Clean up after a statement or transaction, and report changed settings to the client."""
         for name, value in self._state.settle():
-            self.repeats = False
+            self.is_cacheable = False
             self._link.send(writer.parameter_status(name, value))
 
     def _ready(self) -> None:

@@ -18,7 +18,7 @@ from duckraft.engine.tasks import Task
 
 from . import messages, writer
 from .portal import Portal
-from .prepared_statements import Prepared, decoded
+from .prepared_statements import Prepared, decode_parameters
 from .reader import lone_execution
 from .shapes import Shape
 from .state import ClientState
@@ -113,7 +113,7 @@ def find(data: bytes, state: ClientState, portals: dict[str, Portal]) -> CachedS
     if plan.columns and (shape is None or shape.encoder.wants_arrow):
         return None
     try:
-        values = decoded(bind.values, prepared.types, bind.formats) if bind.values else None
+        values = decode_parameters(bind.values, prepared.types, bind.formats) if bind.values else None
         if prepared.written is not None and not prepared.written.fits(values or ()):
             return None
     except Error:

@@ -23,22 +23,22 @@ from duckraft.engine.tasks import Task
 
 from ..connection import Connection, ConnectionLost
 from ..databases import NAMES_OF_MAIN
-from ..log_ins import came_too_early
+from ..logins import is_rate_limited
 from ..tls import ALPN
 from . import messages, writer
 from .backend import Backend
-from .reader import sasl_initial_response, with_data_joined
+from .reader import merge_copy_data, sasl_initial_response
 from .state import ClientState
-from .states import Conversation, State
+from .states import ProtocolStateMachine, State
 
 if TYPE_CHECKING:
     from duckraft.engine.storage.rows import Piece
 
     from ..server import Server
 
-_LONGEST_KNOWN = 1024
+_CACHED_SERIES_BYTES_MAX = 1024
 """The response to a series is cached only if the series has at most this many bytes."""
-_MOST_KNOWN = 64
+_CACHED_RESPONSES_MAX = 64
 _HANDSHAKE = b"\x16"
 """TLS begins with this byte. No valid startup packet is long enough to begin with it."""
 _OPTION = re.compile(r"(?:[^\s\\]|\\.)+", re.ASCII | re.DOTALL)
@@ -68,12 +68,12 @@ class PostgresConnection(Connection[messages.Message]):
 
     protocol = "postgres"
     reads_directly = True
-    is_heard_first = True
+    defers_admission = True
     """A cancel request needs no connection slot, so it must be read even when all slots are taken."""
 
     def __init__(self, server: Server) -> None:
         super().__init__(server)
-        self._conversation = Conversation(server.limits.message_bytes)
+        self._conversation = ProtocolStateMachine(server.limits.message_bytes)
         self._registry: Registry = server.shared.setdefault(self.protocol, Registry())
         self._number = 0
         self._key = b""
@@ -98,7 +98,7 @@ class PostgresConnection(Connection[messages.Message]):
         self._series = None
         if begins and self._conversation.is_between_messages and self._backend is not None:
             self._begin_series(data, found)
-        return with_data_joined(found) if found and isinstance(found[0], messages.CopyData) else found
+        return merge_copy_data(found) if found and isinstance(found[0], messages.CopyData) else found
 
     def _may_begin_encrypted(self) -> bool:
         """Return whether direct TLS (`sslnegotiation=direct`) may begin. If so, pause reading until it has."""
@@ -146,18 +146,18 @@ class PostgresConnection(Connection[messages.Message]):
         ends = sum(isinstance(message, messages.Sync | messages.Query) for message in found)
         if backend is None or ends != 1 or not isinstance(found[-1], messages.Sync | messages.Query):
             return
-        backend.repeats = len(data) <= _LONGEST_KNOWN
+        backend.is_cacheable = len(data) <= _CACHED_SERIES_BYTES_MAX
         self._series = Series(data, found[-1])
 
     def _end_series(self, backend: Backend, series: Series) -> None:
         self._series = None
-        if backend.repeats and backend.status == b"I" and len(self._known) < _MOST_KNOWN:
+        if backend.is_cacheable and backend.status == b"I" and len(self._known) < _CACHED_RESPONSES_MAX:
             self._known[series.data] = b"".join(series.sent)
 
     def send(self, data: bytes, *more: Piece) -> None:
         """Send bytes. Raises ConnectionLost."""
         series, backend = self._series, self._backend
-        if series is not None and backend is not None and backend.repeats:
+        if series is not None and backend is not None and backend.is_cacheable:
             series.sent.append(b"".join((data, *more)))
         super().send(data, *more)
 
@@ -179,7 +179,7 @@ class PostgresConnection(Connection[messages.Message]):
 
     def handle(self, message: messages.Message) -> None:
         """Handle one message in a worker thread. Raises ConnectionLost."""
-        if not self._take_turn(message):
+        if not self._should_handle(message):
             return
         backend = self._backend
         if backend is not None:
@@ -187,7 +187,7 @@ class PostgresConnection(Connection[messages.Message]):
             series = self._series
             if series is not None and message is series.last:
                 self._end_series(backend, series)
-            if self._known and not backend.repeats:
+            if self._known and not backend.is_cacheable:
                 self._known.clear()
         elif isinstance(message, messages.StartupMessage):
             self._steps = self._start(message)
@@ -217,7 +217,7 @@ class PostgresConnection(Connection[messages.Message]):
         """Wait for the next message that is not to be skipped. Raises ConnectionLost."""
         while True:
             message = super().receive()
-            if self._take_turn(message):
+            if self._should_handle(message):
                 if isinstance(message, messages.Malformed):
                     raise message.error
                 return message
@@ -234,7 +234,7 @@ class PostgresConnection(Connection[messages.Message]):
         """Leave copy-in mode."""
         self._conversation.copied()
 
-    def _take_turn(self, message: messages.Message) -> bool:
+    def _should_handle(self, message: messages.Message) -> bool:
         """Return whether to handle a message or skip it. Raises ConnectionLost if it ends the connection."""
         try:
             taken = self._conversation.take(message)
@@ -264,7 +264,7 @@ class PostgresConnection(Connection[messages.Message]):
             options = parameters.pop("options", "")
             settings = {name: value for name, value in parameters.items() if not name.startswith("_pq_.")}
             start = {**self.server.settings_of(self._user), **settings, **_options(options)}
-            state = ClientState(self.served, lambda: self.session, start, self._facts())
+            state = ClientState(self.served, lambda: self.session, start, self._role_settings())
             self._number = process(state.session.name)
             reported = self.served.gateway.transactions.memory.run_small(state.settings.reported)
         except Error as error:
@@ -310,7 +310,7 @@ class PostgresConnection(Connection[messages.Message]):
         except Error as error:
             self.listening.refused += 1
             self.server.log_ins.failed(self._user, self.address, error)
-            if not came_too_early(error):
+            if not is_rate_limited(error):
                 access.record(self.client(), "refused", outcome=error.sqlstate)
             raise
         if must_prove:
@@ -319,7 +319,7 @@ class PostgresConnection(Connection[messages.Message]):
         else:
             self._user = ""
 
-    def _facts(self) -> dict[str, str]:
+    def _role_settings(self) -> dict[str, str]:
         """Return the settings that describe the client's role. Without users, every client is a superuser."""
         role = self.server.database.gateway.access.rules.find(self._user) if self._user else None
         if role is None:

@@ -25,7 +25,7 @@ from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
 
 if TYPE_CHECKING:
-    from .resolving import Columns, Origin
+    from .origin_resolver import Columns, Origin
 
 _MOST_SHAPES = 2048
 
@@ -48,7 +48,7 @@ def origins(context: Context, sql: str) -> tuple[Origin, ...]:
     return found
 
 
-def told_columns(columns: Sequence[Column], found: Sequence[Origin], query: str) -> list[Column]:
+def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: str) -> list[Column]:
     """Return result columns with the names and declared types that the client should see.
 
     `found` holds their origins, and `query` is the text that the client wrote.
@@ -59,7 +59,7 @@ def told_columns(columns: Sequence[Column], found: Sequence[Origin], query: str)
 
 
 def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
-    from .resolving import Resolver, UnresolvedError  # Imported lazily: it needs sqlglot.
+    from .origin_resolver import Resolver, UnresolvedError  # Imported lazily: it needs sqlglot.
 
     try:
         return Resolver(lambda parts: _relation(context, parts)).resolve(sql)
@@ -69,7 +69,7 @@ def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
 
 def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
     """Return the columns of a user table, view or PostgreSQL catalog relation, or None if it is unknown."""
-    from .resolving import Origin
+    from .origin_resolver import Origin
 
     place, name = ".".join(parts[:-1]), parts[-1]
     if place in (SCHEMA, INFORMATION):
@@ -84,7 +84,7 @@ def _relation(context: Context, parts: tuple[str, ...]) -> Columns | None:
     if (len(parts) == 1 and name.lower() in context.temporaries) or gateway.is_elsewhere(parts):
         return None
     schema, name = gateway.schema_and_name(parts)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         rows = duck.rows(
             connection,
             "SELECT view_oid FROM system.main.duckdb_views() WHERE database_name = 'memory'"

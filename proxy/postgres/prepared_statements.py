@@ -43,7 +43,7 @@ class Prepared(preparation.Prepared):
         self.shapes.clear()
 
 
-def notice_run(
+def record_execution(
     state: ClientState, preparer: Preparer[Prepared], prepared: Prepared, formats: tuple[int, ...]
 ) -> None:
     """Count an execution, and enable the fast path of `cached_series.py` if the session has a cached plan."""
@@ -65,7 +65,9 @@ def notice_run(
     prepared.cached = plan
 
 
-def decoded(values: Sequence[bytes | None], types: Sequence[int], formats: Sequence[int]) -> list[Any]:
+def decode_parameters(
+    values: Sequence[bytes | None], types: Sequence[int], formats: Sequence[int]
+) -> list[Any]:
     """Decode parameter values. `formats` has no entry (all text), one for all values, or one per value."""
     if not formats:
         formats = (0,) * len(values)

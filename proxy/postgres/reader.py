@@ -136,7 +136,7 @@ class Reader:
             try:
                 add(parse(data[at + 5 : following]))
             except (ValueError, struct.error, Error) as error:
-                add(Malformed(_explained(error, kind), _CLASSES[kind]))
+                add(Malformed(_parse_error(error, kind), _CLASSES[kind]))
             at = following
         self._needed = 5
         return at
@@ -220,7 +220,7 @@ def _cancel_request(body: bytes) -> CancelRequest:
     return CancelRequest(_signed_32(body, 0)[0], body[4:])
 
 
-def with_data_joined(messages: Sequence[Message]) -> list[Message]:
+def merge_copy_data(messages: Sequence[Message]) -> list[Message]:
     """Return the messages with consecutive CopyData messages merged.
 
     CopyData boundaries have no meaning, and most clients send one per row. Dispatching them singly would cost more than
@@ -271,7 +271,7 @@ def _bind(body: bytes) -> Bind:
         (count,) = _unsigned_16(body, at)
         result_formats = struct.unpack_from(f"!{count}H", body, at + 2)
         if at + 2 + 2 * count != len(body):
-            raise _surplus()
+            raise _trailing_data_error()
     portal = body[:portal_end].decode() if portal_end else ""
     return Bind(portal, body[portal_end + 1 : statement_end].decode(), formats, tuple(values), result_formats)
 
@@ -282,7 +282,7 @@ def _parse(body: bytes) -> Parse:
     (count,) = _unsigned_16(body, sql_end + 1)
     types = struct.unpack_from(f"!{count}I", body, sql_end + 3)
     if sql_end + 3 + 4 * count != len(body):
-        raise _surplus()
+        raise _trailing_data_error()
     return Parse(body[:name_end].decode(), body[name_end + 1 : sql_end].decode(), types)
 
 
@@ -292,7 +292,7 @@ def _execute(body: bytes) -> Execute:
     end = body.index(0)
     (max_rows,) = _signed_32(body, end + 1)
     if end + 5 != len(body):
-        raise _surplus()
+        raise _trailing_data_error()
     return Execute(body[:end].decode(), max(max_rows, 0))
 
 
@@ -315,7 +315,7 @@ def _named(body: bytes) -> tuple[Kind, str]:
 
 def _text(body: bytes) -> str:
     if body.index(0) + 1 != len(body):
-        raise _surplus()
+        raise _trailing_data_error()
     return body[:-1].decode()
 
 
@@ -364,7 +364,7 @@ def _bad_frame(kind: int, length: int) -> OperationalError:
     return _violation(f"invalid length {length} for message type {shown}")
 
 
-def _explained(error: ValueError | struct.error | Error, kind: int) -> Error:
+def _parse_error(error: ValueError | struct.error | Error, kind: int) -> Error:
     """Convert a parser's exception to a duckraft error."""
     if isinstance(error, Error):
         return error
@@ -377,7 +377,7 @@ def _violation(message: str) -> OperationalError:
     return OperationalError(message, sqlstate="08P01")
 
 
-def _surplus() -> OperationalError:
+def _trailing_data_error() -> OperationalError:
     return _violation("unexpected data at the end of a message")
 
 

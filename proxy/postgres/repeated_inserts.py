@@ -18,7 +18,7 @@ from duckraft.engine.parser.value_rows import rows_in
 from duckraft.engine.postgres.insert_types import Destination, destination_of
 
 from . import messages, writer
-from .prepared_statements import Prepared, decoded
+from .prepared_statements import Prepared, decode_parameters
 from .state import ClientState
 
 Peek = Callable[[int], messages.Message | None]
@@ -47,7 +47,7 @@ def insert_ahead(
     if into is None:
         prepared.may_repeat = False
         return 0
-    runs = list(_waiting(state, prepared, into, peek)) if _fit(into, values) else []
+    runs = list(_queued_executions(state, prepared, into, peek)) if _fit(into, values) else []
     # Use only full lists, which all have the same shape. The remainder waits for more rows.
     del runs[max(len(runs) - (len(runs) + 1) % MOST_ROWS, 0) :]
     if not runs:
@@ -84,7 +84,7 @@ def _destination(
     return None if into.table.key in state.session.context.gateway.shared(TableTriggers).by_table() else into
 
 
-def _waiting(
+def _queued_executions(
     state: ClientState, prepared: Prepared, into: Destination, peek: Peek
 ) -> Iterator[tuple[list[Any], int]]:
     """Yield the values of each queued execution of the statement, and the message count up to its end.
@@ -101,7 +101,7 @@ def _waiting(
         if not isinstance(execute, messages.Execute) or execute.portal:
             return
         try:
-            values = decoded(bind.values, other.types, bind.formats)
+            values = decode_parameters(bind.values, other.types, bind.formats)
         except Error:
             return  # The error is reported when that Bind is handled.
         if not _fit(into, values):

@@ -14,7 +14,7 @@ from duckraft.engine.postgres.dialect.additions.forms import NO_COLUMN
 from duckraft.engine.types import Column
 
 from . import writer
-from .origins import origins, told_columns
+from .origins import client_columns, origins
 from .values import RowEncoder, fields
 
 if TYPE_CHECKING:
@@ -78,9 +78,10 @@ def shape_of_text(
     if columns and all(column.name == NO_COLUMN for column in columns):
         return Shape(writer.row_description([]), _WithoutColumns(()))
     found = origins(state.session.context, text) if text else ()
-    told = told_columns(columns, found, query)
+    described = client_columns(columns, found, query)
     if len(found) != len(columns):
         found = ()
     return Shape(
-        writer.row_description(fields(told, formats, found)), RowEncoder(state.styled(told), formats)
+        writer.row_description(fields(described, formats, found)),
+        RowEncoder(state.styled(described), formats),
     )

@@ -70,7 +70,7 @@ class ClientState:
         """Return the client's session, opening it and applying the client's settings on first use."""
         if self._session is None:
             self._session = self._open_session()
-            self.settings.tell_session(self._session)
+            self.settings.apply_to_session(self._session)
             self._session.context.wants_exact = wants_arrow
         return self._session
 
@@ -156,7 +156,7 @@ class ClientState:
         return result
 
     @contextmanager
-    def as_one(self) -> Iterator[None]:
+    def atomic(self) -> Iterator[None]:
         """Run the block atomically, in the open transaction or else in a new one."""
         if self.in_transaction:
             yield
@@ -204,8 +204,8 @@ class ClientState:
             # To the client this is the same transaction, so its cursors and settings stay.
             self._transaction = self.transaction
             self.uses_tables = False
-        told = "this DDL statement and the preceding ones were committed: ROLLBACK will not undo them"
-        self.tell(Notice(told, sqlstate="01000", severity="WARNING"))
+        warning = "this DDL statement and the preceding ones were committed: ROLLBACK will not undo them"
+        self.tell(Notice(warning, sqlstate="01000", severity="WARNING"))
 
     def _is_refused(self, transaction: Transaction, sql: str) -> bool:
         if (
@@ -214,10 +214,10 @@ class ClientState:
         ):
             return False
         # Imported lazily: few databases have groups.
-        from duckraft.engine.cluster.distributed.routing import defines_over_groups
+        from duckraft.engine.cluster.distributed.routing import is_distributed_ddl
 
         with suppress(Error):  # Executing the statement reports the error.
-            return defines_over_groups(self.session.context, Statement(sql))
+            return is_distributed_ddl(self.session.context, Statement(sql))
         return False
 
     def _is_untouched(self, transaction: Transaction) -> bool:
@@ -241,7 +241,7 @@ class ClientState:
                 self.settings.end_transaction(committed=before.committed)
                 if self.session.context.on_commit:  # The next statement may be described before it runs.
                     self.session.set_aside()
-                    on_commit.catch_up(self.session.context)
+                    on_commit.run_pending_actions(self.session.context)
         return self.settings.take_reported()
 
     def close(self) -> None:

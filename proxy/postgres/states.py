@@ -130,8 +130,9 @@ SKIPPED: dict[State, frozenset[type[Message]]] = {
 """These messages are allowed but ignored in each state."""
 
 
-class Conversation:
-    """A `Conversation` tracks one connection's state. One thread feeds it bytes; another takes messages serially."""
+class ProtocolStateMachine:
+    """A `ProtocolStateMachine` tracks one connection's state. One thread feeds it bytes; another takes messages
+    serially."""
 
     def __init__(self, max_message_bytes: int = 256 << 20) -> None:
         self.state = State.START
@@ -147,7 +148,7 @@ class Conversation:
         """
         kind: type[Message] = type(message)
         if kind is Malformed:
-            kind = self._meant(cast("Malformed", message))
+            kind = self._intended_class(cast("Malformed", message))
         state = self.state
         following = ACCEPTED[state].get(kind)
         if following is not None:
@@ -184,28 +185,28 @@ class Conversation:
     def started(self) -> None:
         """Record that the client has logged in."""
         self._reader.authenticated()
-        self._happened(Event.LOGGED_IN)
+        self._transition(Event.LOGGED_IN)
 
     def failed(self) -> None:
         """Record that a message has failed. In the extended protocol, messages up to Sync are then skipped."""
-        self._happened(Event.FAILED)
+        self._transition(Event.FAILED)
 
     def copy_in(self) -> None:
         """Enter copy-in mode."""
-        self._happened(Event.COPYING)
+        self._transition(Event.COPYING)
 
     def copied(self) -> None:
         """Leave copy-in mode, whether or not the COPY succeeded."""
-        self._happened(Event.COPIED)
+        self._transition(Event.COPIED)
 
-    def _happened(self, event: Event) -> None:
+    def _transition(self, event: Event) -> None:
         following = ACCEPTED[self.state].get(event)
         if following is None:
             invariant(self.state is State.CLOSED, f"{event} while the server {self.state.value}")
         else:
             self.state = following
 
-    def _meant(self, message: Malformed) -> type[Message]:
+    def _intended_class(self, message: Malformed) -> type[Message]:
         """Return the intended class of a malformed message, or raise its error if the class is unknown."""
         if message.of is None:
             self.state = State.CLOSED

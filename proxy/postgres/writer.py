@@ -136,9 +136,15 @@ def error_response(error: Error, severity: Severity = "ERROR") -> bytes:
     )
 
 
-def notice(told: Notice) -> bytes:
+def notice(engine_notice: Notice) -> bytes:
     """Return the NoticeResponse for a notice of the engine."""
-    return notice_response(told.message, told.severity, told.sqlstate, detail=told.detail, hint=told.hint)
+    return notice_response(
+        engine_notice.message,
+        engine_notice.severity,
+        engine_notice.sqlstate,
+        detail=engine_notice.detail,
+        hint=engine_notice.hint,
+    )
 
 
 def notice_response(

@@ -76,7 +76,7 @@ def _connect(
             f"{', '.join(options)} cannot be set for a database on a server",
             hint="Put connection options in the URL, such as ?sslmode=verify-full.",
         )
-    from duckraft.engine.dbapi.connecting import connection_to
+    from duckraft.engine.dbapi.connection_factory import connection_to
     from duckraft.proxy.client import connect_remote
 
     return connection_to(connect_remote(path), read_only, config, autocommit=autocommit)

@@ -4,7 +4,7 @@ The server treats it like any other connection: it takes a slot, and can be list
 socket. Its messages are jobs, which run serially and do all work that needs the engine's session.
 
 Every job is answered, at the latest when the session ends. A client that goes silent loses its session, and with it its
-transaction and locks. `conversation.py` handles the requests, and `connection.py` their sockets.
+transaction and locks. `request_handler.py` handles the requests, and `connection.py` their sockets.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.lazy import dataclass
 
 from ..connection import Connection, ConnectionLost
-from ..log_ins import came_too_early
+from ..logins import is_rate_limited
 from ..server import SWEEP_S
 from .failures import interrupted
 from .tokens import Token
@@ -33,11 +33,11 @@ T = TypeVar("T")
 
 PROTOCOL = "quack"
 
-_AGAIN = "Run DETACH, then ATTACH again."
+_REATTACH_HINT = "Run DETACH, then ATTACH again."
 
 # Version 1 has no lease, so an idle user cannot be told from a killed process.
 _IDLE_IN_TRANSACTION = "10min"
-_LOSES_PLACE_S = 600.0
+_EVICTABLE_AFTER_S = 600.0
 """After this long without a request, a version 1 session may be evicted if all slots are taken."""
 _IDLE_S = 12 * 3600.0
 
@@ -50,8 +50,8 @@ _NOT_FOR_QUACK = ("client_encoding", "dialect")
 
 
 @dataclass(slots=True, eq=False)
-class Purpose:
-    """A `Purpose` groups jobs so that they can be canceled together."""
+class CancelScope:
+    """A `CancelScope` groups jobs so that they can be canceled together."""
 
     is_cancelled: bool = False
 
@@ -61,7 +61,7 @@ class Job:
     """A `Job` is work for the session's worker. `outcome` receives its result or exception."""
 
     work: Callable[[], Any]
-    purpose: Purpose
+    purpose: CancelScope
     outcome: asyncio.Future[Any]
 
 
@@ -72,7 +72,7 @@ class Attachment(Connection[Job]):
     """
 
     protocol = PROTOCOL
-    is_heard_first = True
+    defers_admission = True
     is_heard = True
 
     def __init__(
@@ -109,7 +109,7 @@ class Attachment(Connection[Job]):
         except BaseException:
             self.close()
             raise
-        self._let_in()
+        self._finish_login()
 
     def _log_in(self, token: Token) -> None:
         """Authenticate and admit the client. This runs in the worker."""
@@ -126,7 +126,7 @@ class Attachment(Connection[Job]):
         except Error as error:
             self.listening.refused += 1
             log_ins.failed(self._user, self.address, error)
-            if must_prove and not came_too_early(error):
+            if must_prove and not is_rate_limited(error):
                 self._access.record(self.client(), "refused", outcome=error.sqlstate)
             raise
         if must_prove:
@@ -182,17 +182,21 @@ class Attachment(Connection[Job]):
         idle_s = time.monotonic() - self.last_used_at
         if self._lease_s is None:
             # The server may evict a connection whose `is_heard` is False.
-            self.is_heard = self.is_busy or self.in_transaction or idle_s < _LOSES_PLACE_S
+            self.is_heard = self.is_busy or self.in_transaction or idle_s < _EVICTABLE_AFTER_S
             if idle_s > _IDLE_S and not self.is_busy:
                 self.expire()
         # Count sweeps rather than clock time, because a stalled process receives no heartbeats either.
         elif self._silent_s >= self._lease_s and self._is_logged_in:
-            self._end(OperationalError("Connection heartbeat lease expired", sqlstate="08006", hint=_AGAIN))
+            self._end(
+                OperationalError("Connection heartbeat lease expired", sqlstate="08006", hint=_REATTACH_HINT)
+            )
         self._silent_s += SWEEP_S
 
     def refuse(self, error: Error) -> None:
         """Record why the session ends, for the client's next request. This is thread-safe."""
-        self._why = OperationalError(error.message, sqlstate=error.sqlstate, hint=error.hint or _AGAIN)
+        self._why = OperationalError(
+            error.message, sqlstate=error.sqlstate, hint=error.hint or _REATTACH_HINT
+        )
 
     def abort(self) -> None:
         """End the session immediately."""
@@ -207,9 +211,9 @@ class Attachment(Connection[Job]):
             if self.has_session:
                 self.session.close()  # Close the session before reporting that it has ended.
         finally:
-            self.server.loop.call_soon_threadsafe(self._tell_end)
+            self.server.loop.call_soon_threadsafe(self._notify_end)
 
-    def _tell_end(self) -> None:
+    def _notify_end(self) -> None:
         if not self.over.done():
             self.over.set_result(self._why)
         for job in list(self._jobs):
@@ -217,9 +221,9 @@ class Attachment(Connection[Job]):
 
     # Jobs.
 
-    def call(self, work: Callable[[], T], purpose: Purpose | None = None) -> asyncio.Future[T]:
+    def call(self, work: Callable[[], T], purpose: CancelScope | None = None) -> asyncio.Future[T]:
         """Queue work for the session's worker, and return a future of its result."""
-        job = Job(work, purpose or Purpose(), self.server.loop.create_future())
+        job = Job(work, purpose or CancelScope(), self.server.loop.create_future())
         self._jobs.add(job)
         if self.over.done():
             self._settle(job, None, self._why)
@@ -249,7 +253,7 @@ class Attachment(Connection[Job]):
         if self._running is not None and self._running.purpose.is_cancelled:
             raise interrupted()
 
-    def interrupt(self, purpose: Purpose) -> None:
+    def interrupt(self, purpose: CancelScope) -> None:
         """Interrupt the running job if it belongs to `purpose`."""
         # The lock keeps the job from ending, and the next from starting, until the cancel is delivered.
         with self._running_lock:
@@ -273,5 +277,5 @@ def invalid_id() -> OperationalError:
     return OperationalError(
         "Invalid connection id",
         sqlstate="08003",
-        hint=f"The session has ended or belongs to another node. {_AGAIN}",
+        hint=f"The session has ended or belongs to another node. {_REATTACH_HINT}",
     )

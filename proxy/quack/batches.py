@@ -16,7 +16,7 @@ from .wire import Chunk
 
 _AHEAD = 2
 """This many batches are prefetched while earlier ones are in transit."""
-KEPT_BYTES = 256 << 20
+UNACKNOWLEDGED_BYTES_MAX = 256 << 20
 """This limits unacknowledged bytes, as in DuckDB's server. Each fetch acknowledges the batches consumed."""
 
 
@@ -26,10 +26,10 @@ class Batches:
     def __init__(self) -> None:
         self.count = 0
         """This counts the batches produced so far."""
-        self._kept: dict[int, list[Chunk]] = {}
-        self._kept_bytes = 0
+        self._buffered: dict[int, list[Chunk]] = {}
+        self._buffered_bytes = 0
         self._asked = 0
-        self._given: set[int] = set()
+        self._delivered: set[int] = set()
         """These buffered batches have been delivered to the client."""
         self._is_whole = False
         self._failure: Exception | None = None
@@ -38,12 +38,12 @@ class Batches:
     @property
     def is_done(self) -> bool:
         """Return whether all batches have been delivered or the statement has failed."""
-        return self._failure is not None or (self._is_whole and len(self._given) == len(self._kept))
+        return self._failure is not None or (self._is_whole and len(self._delivered) == len(self._buffered))
 
     async def fill(self, make: Callable[[], Awaitable[tuple[list[Chunk], bool]]]) -> None:
         """Produce batches on demand. `make` returns the next batch and whether it is the last, or raises."""
         while not self._is_whole:
-            while self._failure is None and not self._has_room():
+            while self._failure is None and not self._may_produce():
                 await self._changed.wait()
             if self._failure is not None:
                 return
@@ -55,33 +55,33 @@ class Batches:
             return
         if chunks:
             self.count += 1
-            self._kept[self.count] = chunks
-            self._kept_bytes += _size(chunks)
+            self._buffered[self.count] = chunks
+            self._buffered_bytes += _size(chunks)
         self._is_whole = is_last
-        self._tell()
+        self._notify()
 
     def fail(self, error: Exception) -> None:
         """Fail all current and future fetches with `error`, or with an earlier error if there is one."""
         self._failure = self._failure or error
-        self._kept.clear()
-        self._tell()
+        self._buffered.clear()
+        self._notify()
 
     async def numbered(self, index: int) -> list[Chunk]:
         """Wait for batch `index` and return it, or no chunks if it is past the end. Raises the statement's error."""
         self._asked = max(self._asked, index)
-        self._tell()
+        self._notify()
         while index > self.count and not self._is_whole and self._failure is None:
             await self._changed.wait()
         if self._failure is not None:
             raise self._failure
         if index > self.count:
             return []
-        if index not in self._kept:
+        if index not in self._buffered:
             raise OperationalError(
                 f"batch {index} does not exist or was already acknowledged", sqlstate="08P01"
             )
-        self._given.add(index)
-        return self._kept[index]
+        self._delivered.add(index)
+        return self._buffered[index]
 
     async def following(self) -> tuple[int, list[Chunk]]:
         """Return the number and chunks of the next unrequested batch, and release it."""
@@ -92,18 +92,18 @@ class Batches:
 
     def acknowledge(self, last: int) -> None:
         """Release the delivered batches up to and including number `last`."""
-        self._free([index for index in self._given if index <= last])
+        self._free([index for index in self._delivered if index <= last])
 
     def _free(self, indexes: list[int]) -> None:
         for index in indexes:
-            self._given.discard(index)
-            self._kept_bytes -= _size(self._kept.pop(index, []))
-        self._tell()
+            self._delivered.discard(index)
+            self._buffered_bytes -= _size(self._buffered.pop(index, []))
+        self._notify()
 
-    def _has_room(self) -> bool:
-        return self.count < self._asked + _AHEAD and self._kept_bytes < KEPT_BYTES
+    def _may_produce(self) -> bool:
+        return self.count < self._asked + _AHEAD and self._buffered_bytes < UNACKNOWLEDGED_BYTES_MAX
 
-    def _tell(self) -> None:
+    def _notify(self) -> None:
         self._changed.set()
         self._changed.clear()
 

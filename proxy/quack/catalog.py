@@ -20,7 +20,7 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.engine.types import quote_string
 
-from .tables import IN_SCHEMAS, SCHEMAS, Key, ToldTable, read_tables
+from .tables import IN_SCHEMAS, SCHEMAS, AdvertisedTable, Key, read_tables
 
 # Client builds differ in whitespace, and in the conditions that follow these prefixes.
 _ASKS_SCHEMAS = re.compile(r"\s*WITH\s+RECURSIVE\s+schema_tree\s.*\bduckdb_schemas\(\)", re.DOTALL)
@@ -40,20 +40,20 @@ class ClientCatalog:
         self._version = version
         self.was_asked = False
         """This is True once the client has fetched the catalog, as DuckDB does at ATTACH."""
-        self._told: dict[Key, ToldTable] = {}
-        self._current: dict[Key, tuple[int, ToldTable | None]] = {}
+        self._advertised: dict[Key, AdvertisedTable] = {}
+        self._current: dict[Key, tuple[int, AdvertisedTable | None]] = {}
         """This caches each table's latest definition, with the catalog version at which it was read."""
 
     def answer(self, sql: str) -> Result | None:
         """Answer one of the client's automatic catalog queries, or return None for any other statement."""
         if _ASKS_TABLES.match(sql):
             return self._list_tables(sql)
-        return self._over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
+        return self._execute_over(sql, self._schemas()) if _ASKS_SCHEMAS.match(sql) else None
 
-    def find(self, name: Sequence[str]) -> ToldTable | None:
+    def find(self, name: Sequence[str]) -> AdvertisedTable | None:
         """Return the table that the client has cached under `name`, or None. Version 1 omits the schema."""
         folded = tuple(part.lower() for part in name)
-        found = [table for key, table in self._told.items() if key[-len(folded) :] == folded]
+        found = [table for key, table in self._advertised.items() if key[-len(folded) :] == folded]
         if len(name) == 1 and self._version > 1:
             return None  # The user wrote this name, so the session's search path resolves it.
         if len(found) > 1:
@@ -64,13 +64,13 @@ class ClientCatalog:
             )
         return found[0] if len(found) == 1 else None
 
-    def check_readable(self, table: ToldTable) -> None:
+    def check_readable(self, table: AdvertisedTable) -> None:
         """Raise an error if the table's columns differ from those that the client has cached."""
         now = self._now(table.key)
         if now is None or now.shape != table.shape:
             raise changed(table)
 
-    def check_writable(self, table: ToldTable) -> None:
+    def check_writable(self, table: AdvertisedTable) -> None:
         """Raise an error if the table's columns or defaults differ from those that the client has cached."""
         now = self._now(table.key)
         if now is None or now.columns != table.columns:
@@ -88,13 +88,13 @@ class ClientCatalog:
         """
         now = self._now(key)
         if now is None:
-            self._told.pop(key, None)
+            self._advertised.pop(key, None)
         elif was_there:
-            self._told.setdefault(key, replace(now, columns=()))
+            self._advertised.setdefault(key, replace(now, columns=()))
         else:
-            self._told[key] = now
+            self._advertised[key] = now
 
-    def _now(self, key: Key) -> ToldTable | None:
+    def _now(self, key: Key) -> AdvertisedTable | None:
         self._session.catch_up()
         mark = self._session.database.catalog.version
         if key not in self._current or self._current[key][0] != mark:
@@ -123,15 +123,15 @@ class ClientCatalog:
             "tables": _relation(columns, "schema_oid, schema_name, table_name, sql", texts),
             "views": _relation(columns, "schema_oid, schema_name, view_name", views),
         }
-        result = self._over(sql, relations)
+        result = self._execute_over(sql, relations)
         rows = result.fetchall()
         self.was_asked = True
         answered = {row[1] for row in rows}  # The client may have asked for only some tables.
-        kept = {key: table for key, table in self._told.items() if key in tables}
-        self._told = kept | {key: table for key, table in tables.items() if table.sql in answered}
+        kept = {key: table for key, table in self._advertised.items() if key in tables}
+        self._advertised = kept | {key: table for key, table in tables.items() if table.sql in answered}
         return Result(result.columns, result.tag, rows=rows)
 
-    def _over(self, sql: str, relations: dict[str, str]) -> Result:
+    def _execute_over(self, sql: str, relations: dict[str, str]) -> Result:
         """Run a query with `duckdb_tables()` and the like replaced by `relations`, keyed by the name's suffix."""
         text = _FUNCTION.sub(lambda call: relations.get(call[1], call[0]), sql)
         return self._session.execute(text, written=sql)
@@ -140,7 +140,7 @@ class ClientCatalog:
         return self._session.execute(sql, written=sql).fetchall()
 
 
-def changed(table: ToldTable) -> OperationalError:
+def changed(table: AdvertisedTable) -> OperationalError:
     """Return the error that tells a client to reload its catalog."""
     return OperationalError(
         f"table {table.full_name} has changed since the client cached its columns",

@@ -6,7 +6,7 @@
 - While there are no users, requests from web pages are rejected.
 - Sockets are limited in number, and do not take connection slots.
 
-`sessions.py` manages the sessions, and `conversation.py` handles their requests.
+`sessions.py` manages the sessions, and `request_handler.py` handles their requests.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ import h11
 from duckraft.engine.access.login import is_loopback
 from duckraft.engine.errors import OperationalError
 
-from ..crowd import Crowd
+from ..pending_connections import PendingConnections
 from ..server import Address, Listening
 from ..sockets import encrypted, keep_alive
 from . import wire
@@ -57,7 +57,7 @@ class _Shared:
     def __init__(self, server: Server) -> None:
         self.sessions = Sessions(server)
         self.sockets: set[QuackConnection] = set()
-        self.crowd: Crowd[QuackConnection] = Crowd()
+        self.pending: PendingConnections[QuackConnection] = PendingConnections()
         server.at_end.append(self._close)
 
     async def _close(self) -> None:
@@ -86,10 +86,10 @@ class QuackConnection(asyncio.Protocol):
         self._is_encrypted = False
         self._is_answering = False
         self._is_leaving = False
-        self._patience_s = server.limits.login_timeout_s
+        self._read_timeout_s = server.limits.login_timeout_s
         self._unread: list[bytes] = []
         self._unread_bytes = 0
-        self._has_come = asyncio.Event()
+        self._data_arrived = asyncio.Event()
         self._writable = asyncio.Event()
         self._writable.set()
         self._gone: asyncio.Future[None] = server.loop.create_future()
@@ -105,10 +105,10 @@ class QuackConnection(asyncio.Protocol):
         if isinstance(peer, tuple):
             self._address = str(Address(peer[0], peer[1]))
             keep_alive(transport.get_extra_info("socket"))
-        crowd = self._shared.crowd
+        crowd = self._shared.pending
         if len(crowd) >= self._server.limits.quack_sockets:
             self.listening.refused += 1
-            (crowd.next_to_go(lambda one: one._may_go) or self).abort()
+            (crowd.next_to_evict(lambda one: one._is_evictable) or self).abort()
         if not transport.is_closing():
             crowd.join(self, self._address)
             self._shared.sockets.add(self)
@@ -119,7 +119,7 @@ class QuackConnection(asyncio.Protocol):
         self.listening.received_bytes += len(data)
         self._unread.append(data)
         self._unread_bytes += len(data)
-        self._has_come.set()
+        self._data_arrived.set()
         if self._unread_bytes > _SMALL_BYTES or self._may_be_handshake:
             self._transport.pause_reading()
 
@@ -133,7 +133,7 @@ class QuackConnection(asyncio.Protocol):
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
         """Unregister the socket and cancel its request."""
-        self._shared.crowd.leave(self)
+        self._shared.pending.leave(self)
         self._shared.sockets.discard(self)
         if self._task is not None:
             self._task.cancel()
@@ -153,7 +153,7 @@ class QuackConnection(asyncio.Protocol):
         self.connection_lost(None)
 
     @property
-    def _may_go(self) -> bool:
+    def _is_evictable(self) -> bool:
         return not self._is_answering and not self._transport.get_write_buffer_size()
 
     @property
@@ -170,7 +170,7 @@ class QuackConnection(asyncio.Protocol):
                 self.abort()
                 return
             while await self._serve_one() and not self._is_leaving:
-                self._patience_s = _KEEP_ALIVE_S
+                self._read_timeout_s = _KEEP_ALIVE_S
                 self._http.start_next_cycle()
         except h11.RemoteProtocolError as error:
             with suppress(h11.LocalProtocolError):
@@ -192,11 +192,11 @@ class QuackConnection(asyncio.Protocol):
     async def _await_bytes(self) -> None:
         """Wait until unread bytes are available. Raises TimeoutError."""
         if not self._unread:
-            self._has_come.clear()
+            self._data_arrived.clear()
             if not self._transport.is_closing():
                 self._transport.resume_reading()
-            async with asyncio.timeout(self._patience_s):
-                await self._has_come.wait()
+            async with asyncio.timeout(self._read_timeout_s):
+                await self._data_arrived.wait()
 
     async def _next_event(self) -> h11.Event:
         while (event := self._http.next_event()) is h11.NEED_DATA:

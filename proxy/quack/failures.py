@@ -44,12 +44,12 @@ def error_response(error: Exception) -> ErrorResponse:
     lines = [error.message]
     lines += [f"DETAIL: {error.detail}"] if error.detail else []
     lines += [f"HINT: {error.hint}"] if error.hint else []
-    lines.append(f"SQLSTATE: {state}{_outlook(error)}")
+    lines.append(f"SQLSTATE: {state}{_retry_note(error)}")
     kind = _KINDS.get(state) or _KINDS.get(state[:2], _OTHER_KIND)
     return ErrorResponse("\n".join(lines), kind, (("sqlstate", state),))
 
 
-def _outlook(error: Error) -> str:
+def _retry_note(error: Error) -> str:
     if not error.outcome_known:
         return " (it may have taken effect)"
     return " (it may succeed if retried)" if error.retryable else ""

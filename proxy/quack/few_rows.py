@@ -34,10 +34,10 @@ def values_of(chunk: ReadChunk) -> list[list[Any]] | None:
         columns = [column.to_pylist() for column in chunk.batch.columns]
     except (OverflowError, ValueError):  # A year is outside Python's range.
         return None
-    return columns if all(_stays(value) for column in columns for value in column) else None
+    return columns if all(_round_trips(value) for column in columns for value in column) else None
 
 
-def _stays(value: object) -> bool:
+def _round_trips(value: object) -> bool:
     """Return whether a value binds unchanged. NaN would become NULL, and Python's extreme dates infinite."""
     if isinstance(value, datetime.date):
         return datetime.MINYEAR < value.year < datetime.MAXYEAR

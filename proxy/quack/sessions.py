@@ -1,7 +1,7 @@
 """This module tracks a server's Quack sessions by ID. It runs on the event loop.
 
 An ID is unguessable, since it is a request's only credential. A client whose session has ended is told the reason once.
-`attachment.py` authenticates clients, and `conversation.py` handles their requests.
+`attachment.py` authenticates clients, and `request_handler.py` handles their requests.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from duckraft.engine.storage import duck
 
 from . import wire
 from .attachment import Attachment, invalid_id
-from .conversation import Conversation
+from .request_handler import RequestHandler
 from .tokens import parse_token
 
 if TYPE_CHECKING:
@@ -39,11 +39,11 @@ class Sessions:
 
     def __init__(self, server: Server) -> None:
         self._server = server
-        self._open: dict[str, Conversation] = {}
+        self._open: dict[str, RequestHandler] = {}
         self._ended: BoundedCache[str, tuple[int, Error]] = BoundedCache(_REMEMBERED_ENDS)
         """This remembers each ended session's protocol version and the reason it ended."""
 
-    def find(self, connection_id: str) -> Conversation | None:
+    def find(self, connection_id: str) -> RequestHandler | None:
         """Return the session with this ID and renew its lease, or return None."""
         found = self._open.get(connection_id)
         if found is not None:
@@ -62,7 +62,7 @@ class Sessions:
         attachment = Attachment(self._server, listening, address, application, lease_s)
         await attachment.log_in(parse_token(request.token))
         connection_id = secrets.token_hex(_ID_BYTES).upper()
-        self._open[connection_id] = Conversation(attachment, version)
+        self._open[connection_id] = RequestHandler(attachment, version)
         attachment.over.add_done_callback(lambda over: self._forget(connection_id, over.result()))
         answer = wire.ConnectionResponse(f"v{duck.VERSION}", PLATFORM, version, lease_s or 0)
         return wire.encode(answer, version, connection_id)

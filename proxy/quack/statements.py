@@ -53,7 +53,7 @@ def whole_name(text: str) -> tuple[str, ...] | None:
     return found[0] if found is not None and found[1] == len(lexemes) else None
 
 
-def in_own_words(sql: str) -> str:
+def to_duckraft_syntax(sql: str) -> str:
     """Translate one statement to duckraft's syntax. Raises ProgrammingError."""
     if _MAY_HAVE_PARENTHESES.search(sql):
         sql = _without_parentheses(sql)
@@ -61,13 +61,13 @@ def in_own_words(sql: str) -> str:
         return sql
     words = Words(sql, _USAGE)
     if words.take("CALL", "DUCKRAFT", "(") or words.take("FROM", "DUCKRAFT", "("):
-        return _called(words)
+        return _translate_call(words)
     if words.take("ALTER", "TABLE"):
-        return _altered(sql, words)
+        return _translate_alter(sql, words)
     if words.take("CREATE"):
         words.take("OR", "REPLACE")
         if words.take("TABLE"):
-            return _created(sql, words)
+            return _translate_create(sql, words)
     return sql
 
 
@@ -98,7 +98,7 @@ def _without_parentheses(sql: str) -> str:
     return "".join(text)
 
 
-def _called(words: Words) -> str:
+def _translate_call(words: Words) -> str:
     words.usage = "It takes one statement as a string: CALL duckraft('SHOW SHARDS')."
     text = None if words.next is None else words.next.string
     if text is None:
@@ -109,7 +109,7 @@ def _called(words: Words) -> str:
     return text
 
 
-def _created(sql: str, words: Words) -> str:
+def _translate_create(sql: str, words: Words) -> str:
     words.take("IF", "NOT", "EXISTS")
     if not _step_over_name(words):
         return sql
@@ -121,7 +121,7 @@ def _created(sql: str, words: Words) -> str:
     return _replaced(sql, words, first, clauses)
 
 
-def _altered(sql: str, words: Words) -> str:
+def _translate_alter(sql: str, words: Words) -> str:
     words.take("IF", "EXISTS")
     if not _step_over_name(words):
         return sql

@@ -1,6 +1,6 @@
 """This module buffers the rows that a version 3 client uploads for `scan_data_from_quack_client('id', …)`.
 
-`running.py` runs the statement only once all rows have arrived. It therefore holds no lock while the client uploads,
+`runner.py` runs the statement only once all rows have arrived. It therefore holds no lock while the client uploads,
 and meanwhile the session can serve the rows from which the client computes the upload.
 
 Batches may arrive in any order, and twice. They are read in numeric order, and all or none. A few stay in memory, and

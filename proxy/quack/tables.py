@@ -38,8 +38,8 @@ _AS_TEXT = "VARCHAR"
 
 
 @dataclass(frozen=True, slots=True)
-class ToldColumn:
-    """A `ToldColumn` is a column as it is advertised to a client.
+class AdvertisedColumn:
+    """A `AdvertisedColumn` is a column as it is advertised to a client.
 
     `is_cast` means that the client lacks the real type. `default` is the SQL of a default that the client can be given.
     `is_filled_here` means that the column is generated or has a default unknown to the client.
@@ -62,12 +62,12 @@ class ToldColumn:
 
 
 @dataclass(frozen=True, slots=True)
-class ToldTable:
-    """A `ToldTable` is a table as it is advertised to a client."""
+class AdvertisedTable:
+    """A `AdvertisedTable` is a table as it is advertised to a client."""
 
     schema: str
     name: str
-    columns: tuple[ToldColumn, ...]
+    columns: tuple[AdvertisedColumn, ...]
     primary_key: tuple[str, ...]
 
     @property
@@ -93,7 +93,7 @@ class ToldTable:
             parts.append(f"PRIMARY KEY({', '.join(map(quote_identifier, self.primary_key))})")
         return f"CREATE TABLE {self.full_name}({', '.join(parts)});"
 
-    def _definition(self, column: ToldColumn) -> str:
+    def _definition(self, column: AdvertisedColumn) -> str:
         text = f"{quote_identifier(column.name)} {column.type.sql}"
         if column.collation:
             text += f" COLLATE {column.collation}"
@@ -103,7 +103,7 @@ class ToldTable:
             return f"{text} PRIMARY KEY"
         return text if column.is_nullable or column.name in self.primary_key else f"{text} NOT NULL"
 
-    def given(self, rows: int, nulls: Sequence[int]) -> list[ToldColumn]:
+    def given(self, rows: int, nulls: Sequence[int]) -> list[AdvertisedColumn]:
         """Return the columns for which a client's rows supply values, given each column's count of NULLs.
 
         Raises errors.Error if it is ambiguous whether the user meant NULL or DEFAULT.
@@ -114,7 +114,7 @@ class ToldTable:
             if not (column.is_filled_here and self._is_left_out(column, rows, count))
         ]
 
-    def _is_left_out(self, column: ToldColumn, rows: int, nulls: int) -> bool:
+    def _is_left_out(self, column: AdvertisedColumn, rows: int, nulls: int) -> bool:
         where = f'column "{column.name}" of {self.full_name}'
         if column.is_generated and nulls < rows:
             raise ProgrammingError(
@@ -131,7 +131,7 @@ class ToldTable:
         return nulls == rows and (column.is_generated or not column.is_nullable)
 
 
-def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, ToldTable]:
+def read_tables(session: Session, version: int, only: Key | None = None) -> dict[Key, AdvertisedTable]:
     """Return the current definitions of all tables, or just of table `only`. Raises errors.Error."""
     where = (
         IN_SCHEMAS if only is None else f"{IN_SCHEMAS} AND lower(schema_name) = $1 AND lower(table_name) = $2"
@@ -144,7 +144,7 @@ def read_tables(session: Session, version: int, only: Key | None = None) -> dict
         if _BUILT_IN.issuperset(collation.lower().split("."))
     }
     sql = f"SELECT {_COLUMNS} FROM duckdb_columns() {where} ORDER BY column_index"
-    columns: dict[tuple[str, str], list[ToldColumn]] = defaultdict(list)
+    columns: dict[tuple[str, str], list[AdvertisedColumn]] = defaultdict(list)
     for schema, table, *about in session.execute(sql, only, written=sql).fetchall():
         column = _column(version, *about)
         columns[schema, table].append(
@@ -152,7 +152,7 @@ def read_tables(session: Session, version: int, only: Key | None = None) -> dict
         )
     keys = {table.key: table.primary_key for table in session.database.catalog.listed_tables()}
     return {
-        key: ToldTable(schema, name, tuple(found), keys[key])
+        key: AdvertisedTable(schema, name, tuple(found), keys[key])
         for (schema, name), found in columns.items()
         if (key := (schema.lower(), name.lower())) in keys
     }
@@ -160,7 +160,7 @@ def read_tables(session: Session, version: int, only: Key | None = None) -> dict
 
 def _column(
     version: int, name: str, stored: str, is_nullable: bool, default: str | None, is_generated: bool
-) -> ToldColumn:
+) -> AdvertisedColumn:
     try:
         own = wire.logical_type(stored)
         kind = wire.known_to(own, version, is_stored=True)
@@ -169,7 +169,7 @@ def _column(
     has_default = default not in (None, "NULL")
     literal = _literal(default, stored) if default and not is_generated and kind == own else ""
     is_filled_here = is_generated or (has_default and not literal)
-    return ToldColumn(name, kind, kind != own, is_nullable, literal, is_filled_here, is_generated)
+    return AdvertisedColumn(name, kind, kind != own, is_nullable, literal, is_filled_here, is_generated)
 
 
 def _literal(default: str, stored: str) -> str:

@@ -22,7 +22,7 @@ from duckraft.engine.errors import Error, OperationalError, ProgrammingError
 
 from .. import exit_codes
 from ..messages import describe, print_table, visible
-from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_they_serve
+from .local import LocalNode, find_node, find_nodes, make_nodes, wait_until_ready
 from .probe import ask
 from .processes import ProcessState
 from .settings import ADDRESS
@@ -34,7 +34,7 @@ _STARTED_S = 60.0
 _STOPPED_S = 60.0
 _KILLED_S = 10.0
 _ANSWER_S = 2.0
-_LOOK_S = 0.2
+_POLL_S = 0.2
 _SETTINGS = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 _folder_option = click.option(
@@ -57,7 +57,7 @@ def cluster_command() -> None:
     """
 
 
-def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
+def _report_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     """Wrap a command so that it prints errors to standard error and returns an exit code."""
 
     @wraps(command)
@@ -67,7 +67,7 @@ def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
         except Error as error:
             print(describe(error), file=sys.stderr)
             return exit_codes.USAGE if isinstance(error, ProgrammingError) else exit_codes.NO_DATABASE
-        return exit_codes.FINE
+        return exit_codes.SUCCESS
 
     return run
 
@@ -103,7 +103,7 @@ def _telling_errors(command: Callable[_P, None]) -> Callable[_P, int]:
     metavar="DIR",
     help="Initialize a new cluster with a copy of this database, such as a restored backup.",
 )
-@_telling_errors
+@_report_errors
 def _up(
     place: Path | None,
     folder: Path,
@@ -123,7 +123,7 @@ def _up(
         if not node.was_removed:
             node.start()
     # Copying a source database has no timeout, since its duration depends on the size.
-    wait_until_they_serve(found, _STARTED_S if source is None else math.inf)
+    wait_until_ready(found, _STARTED_S if source is None else math.inf)
     removed = [node for node in found if node.was_removed]
     found = [node for node in found if node not in removed]
     groups = []
@@ -145,7 +145,7 @@ def _up(
 
 @cluster_command.command("status")
 @_folder_option
-@_telling_errors
+@_report_errors
 def _status(folder: Path) -> None:
     """Show the status of the nodes.
 
@@ -179,7 +179,7 @@ def _state_of(node: LocalNode) -> str:
 
 @cluster_command.command("restart")
 @_folder_option
-@_telling_errors
+@_report_errors
 def _restart(folder: Path) -> None:
     """Restart all nodes one by one, without downtime.
 
@@ -189,14 +189,14 @@ def _restart(folder: Path) -> None:
 
     nodes = [node for node in find_nodes(folder) if not node.was_removed]
     order = restart_cluster(nodes, _STARTED_S)
-    wait_until_they_serve(nodes, _STARTED_S)
+    wait_until_ready(nodes, _STARTED_S)
     print(f"Restarted {', '.join(order)}")
 
 
 @cluster_command.command("start")
 @_name_argument
 @_folder_option
-@_telling_errors
+@_report_errors
 def _start(name: str, folder: Path) -> None:
     """Start a stopped or killed node.
 
@@ -205,7 +205,7 @@ def _start(name: str, folder: Path) -> None:
     node = find_node(folder, name)
     if not node.was_removed:
         node.start()
-        wait_until_they_serve([node], _STARTED_S)
+        wait_until_ready([node], _STARTED_S)
     if node.was_removed:
         raise _removal_of(node)
     print(f"{name} is ready")
@@ -214,7 +214,7 @@ def _start(name: str, folder: Path) -> None:
 @cluster_command.command("stop")
 @click.argument("name", required=False)
 @_folder_option
-@_telling_errors
+@_report_errors
 def _stop(name: str | None, folder: Path) -> None:
     """Shut down all nodes, or the named node, gracefully."""
     nodes = find_nodes(folder) if name is None else [find_node(folder, name)]
@@ -227,7 +227,7 @@ def _stop(name: str | None, folder: Path) -> None:
 @cluster_command.command("kill")
 @_name_argument
 @_folder_option
-@_telling_errors
+@_report_errors
 def _kill(name: str, folder: Path) -> None:
     """Kill a node to simulate a crash (SIGKILL)."""
     node = find_node(folder, name)
@@ -238,7 +238,7 @@ def _kill(name: str, folder: Path) -> None:
 @cluster_command.command("pause")
 @_name_argument
 @_folder_option
-@_telling_errors
+@_report_errors
 def _pause(name: str, folder: Path) -> None:
     """Pause a node to simulate a hang.
 
@@ -250,7 +250,7 @@ def _pause(name: str, folder: Path) -> None:
 @cluster_command.command("resume")
 @_name_argument
 @_folder_option
-@_telling_errors
+@_report_errors
 def _resume(name: str, folder: Path) -> None:
     """Resume a paused node."""
     _send_or_refuse(find_node(folder, name), signal.SIGCONT)
@@ -263,14 +263,14 @@ def _resume(name: str, folder: Path) -> None:
     "-n", "--lines", "count", default=50, show_default=True, type=click.IntRange(min=0), metavar="N"
 )
 @click.option("-f", "--follow", is_flag=True, help="Keep printing new log lines until Ctrl-C.")
-@_telling_errors
+@_report_errors
 def _logs(name: str, folder: Path, count: int, follow: bool) -> None:
     """Show the last lines of a node's log."""
     node = find_node(folder, name)
     text, end = node.read_log(count)
     _print_log(text)
     while follow:
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_S)
         text, end = node.read_log_from(end)
         _print_log(text)
 

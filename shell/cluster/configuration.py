@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from duckraft.engine.errors import DataError, OperationalError, ProgrammingError
-from duckraft.engine.storage.text_files.small import read_small
+from duckraft.engine.storage.text_files.small_files import read_small
 
 from ..messages import describe_os_error
 from .settings import SETTINGS, Setting
@@ -39,7 +39,7 @@ def read_file(path: Path) -> dict[str, Any]:
     try:
         found = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise _wrong(path, str(error), "See https://toml.io for the TOML syntax.") from None
+        raise _config_error(path, str(error), "See https://toml.io for the TOML syntax.") from None
     return {key: _read_value(path, key, value) for key, value in found.items()}
 
 
@@ -48,16 +48,16 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
     if setting is None:
         close = get_close_matches(key.replace("-", "_"), SETTINGS, n=1)
         hint = f'Did you mean "{close[0]}"?' if close else f"Available settings: {', '.join(SETTINGS)}."
-        raise _wrong(path, f'unrecognized setting "{key}"', hint)
+        raise _config_error(path, f'unrecognized setting "{key}"', hint)
     kind = setting.kind
     values = value if kind.is_list else [value]
     # Compare exact types, because `bool` is a subclass of `int`.
     if not isinstance(values, list) or any(type(one) not in kind.in_toml for one in values):
-        raise _wrong(path, f'"{key}" must be {kind.expected}')
+        raise _config_error(path, f'"{key}" must be {kind.expected}')
     try:
         taken = [kind.converter.convert(one, None, None) for one in values]
     except click.BadParameter as error:
-        raise _wrong(path, f'"{key}" must be {kind.expected}: {error.message}') from None
+        raise _config_error(path, f'"{key}" must be {kind.expected}: {error.message}') from None
     if kind.is_list:
         return tuple(taken)
     return path.parent / taken[0] if isinstance(taken[0], Path) else taken[0]
@@ -65,9 +65,9 @@ def _read_value(path: Path, key: str, value: Any) -> Any:
 
 def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
     """Build a node's options from `file` and the `given` command line and environment. Raises errors.Error."""
+    from duckraft.proxy.lifecycle import ClientOptions
     from duckraft.proxy.limits import Limits
     from duckraft.proxy.node.options import MemberOptions, NodeOptions
-    from duckraft.proxy.serving import ClientOptions
 
     values: dict[str, Any] = {name: setting.default for name, setting in SETTINGS.items()}
     values |= {} if file is None else read_file(file)
@@ -87,7 +87,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
         data=values["data"],
         listen=values["listen"],
         advertise=values["advertise"],
-        join=_each(values["join"]),
+        join=_split_commas(values["join"]),
         zone=values["zone"] or "",
         secret_file=values["secret_file"],
         tls=_tls(values),
@@ -114,7 +114,7 @@ def node_options(given: Mapping[str, Any], file: Path | None) -> NodeOptions:
     return NodeOptions(member, clients)
 
 
-def _each(texts: Iterable[str]) -> tuple[str, ...]:
+def _split_commas(texts: Iterable[str]) -> tuple[str, ...]:
     """Flatten comma-separated lists into their items."""
     return tuple(one for text in texts for one in text.split(","))
 
@@ -126,7 +126,7 @@ def _etcd(values: Mapping[str, Any]) -> EtcdOptions | None:
     if not values["etcd"]:
         return None
     return EtcdOptions(
-        end_points=_each(values["etcd"]),
+        end_points=_split_commas(values["etcd"]),
         prefix=values["etcd_prefix"],
         authority=values["etcd_tls_ca"],
         certificate=values["etcd_tls_certificate"],
@@ -160,5 +160,5 @@ def _missing(setting: Setting, file: Path | None) -> ProgrammingError:
     )
 
 
-def _wrong(path: Path, why: str, hint: str | None = None) -> ProgrammingError:
+def _config_error(path: Path, why: str, hint: str | None = None) -> ProgrammingError:
     return ProgrammingError(f"{path}: {why}", sqlstate="F0000", hint=hint)

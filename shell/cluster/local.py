@@ -39,10 +39,10 @@ from .settings import SETTINGS
 
 _HOST = "127.0.0.1"
 _NODES = 3
-_PAGES = 100
+_DASHBOARD_PORTS = 100
 """This many ports, starting at the first node's dashboard port, are reserved for dashboards."""
 _PRIMARY = "SELECT node FROM duckraft.nodes WHERE role = 'primary'"
-_LOOK_S = 0.05
+_POLL_S = 0.05
 _ANSWER_S = 2.0
 _LOG_LINES = 5
 _LINE_BYTES = 1000
@@ -253,7 +253,7 @@ def make_nodes(
     return nodes
 
 
-def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
+def wait_until_ready(nodes: Sequence[LocalNode], timeout_s: float) -> None:
     """Wait until all nodes are ready, except those that were removed from the cluster.
 
     Raises OperationalError if a node is paused, or, with the end of its log, if it stops or times out.
@@ -271,12 +271,12 @@ def wait_until_they_serve(nodes: Sequence[LocalNode], timeout_s: float) -> None:
                 )
             if time.monotonic() > deadline:
                 raise _not_serving(node, f"is not ready after {timeout_s:g} s")
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
 
 
 def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
     """Raise errors.Error unless a cluster can be initialized from `source`, or already has been."""
-    from duckraft.engine.replication.founding import check_source  # Imported lazily: it is slow to load.
+    from duckraft.engine.replication.bootstrap import check_source  # Imported lazily: it is slow to load.
 
     if not nodes:
         check_source(source)
@@ -295,7 +295,7 @@ def _make_node(
     # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
     first = None if http is None else Address.parse(http)
-    pages = range(0) if first is None else range(first.port, first.port + _PAGES)
+    pages = range(0) if first is None else range(first.port, first.port + _DASHBOARD_PORTS)
     nodes, postgres, lines, page = free_ports(4, _HOST, but=taken.union(pages))
     address = Address(_HOST, page)
     if first is not None:

@@ -27,7 +27,7 @@ _PLAIN = re.compile(r'[^\s"=]+')
 _NO_EXTRA = frozenset(vars(logging.makeLogRecord({}))) | {"message", "asctime", "taskName"}
 
 
-class LogLines(logging.Formatter):
+class KeyValueFormatter(logging.Formatter):
     """This formatter writes a node's `key=value` lines. `group` is set in a replication group's process."""
 
     def __init__(self, node: str, group: str = "") -> None:
@@ -50,7 +50,7 @@ class LogLines(logging.Formatter):
         return " ".join(f"{key}={_written(value)}" for key, value in fields.items())
 
 
-class Sentences(logging.Formatter):
+class PlainFormatter(logging.Formatter):
     """This formatter writes the plain-text lines of a standalone server."""
 
     def __init__(self) -> None:

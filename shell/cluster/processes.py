@@ -19,7 +19,7 @@ from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.retry import until
 
-_LOOK_S = 0.02
+_POLL_S = 0.02
 _STATE, _STARTED = 0, 19
 """These index the fields of /proc/PID/stat after the program name, which may contain spaces and parentheses."""
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
@@ -81,7 +81,7 @@ class Process:
 
     def wait(self, timeout_s: float) -> bool:
         """Wait for the process to exit. Return False on timeout."""
-        return until(lambda: self.state is ProcessState.STOPPED, timeout_s, _LOOK_S)
+        return until(lambda: self.state is ProcessState.STOPPED, timeout_s, _POLL_S)
 
 
 def start_process(command: list[str], output: Path, environment: Mapping[str, str] = os.environ) -> Process:

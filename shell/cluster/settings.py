@@ -1,8 +1,8 @@
 """This module defines all settings of a node in one table.
 
-The options of `duckraft start`, the keys of its configuration file and their reference (`tests/pages/settings.py`) are
-generated from it, so an option and its key accept the same values and give the same errors. `configuration.py` reads
-the file and applies the values.
+The options of `duckraft start`, the keys of its configuration file and their reference
+(`tests/generated_docs/settings.py`) are generated from it, so an option and its key accept the same values and give the
+same errors. `configuration.py` reads the file and applies the values.
 """
 
 from __future__ import annotations

@@ -20,9 +20,9 @@ from duckraft.engine.errors import Error
 
 from .. import exit_codes
 from ..messages import describe
-from ..running import no_garbage_collection
+from ..runtime import no_garbage_collection
 from .configuration import node_options
-from .log_lines import LogLines, log_to_standard_error
+from .log_lines import KeyValueFormatter, log_to_standard_error
 from .settings import options
 
 log = logging.getLogger("duckraft.start")
@@ -45,7 +45,7 @@ def _start(config: Path | None, **given: Any) -> int:
     except Error as error:
         print(describe(error), file=sys.stderr)
         return exit_codes.USAGE
-    log_to_standard_error(LogLines(chosen.member.name))
+    log_to_standard_error(KeyValueFormatter(chosen.member.name))
     with no_garbage_collection():
         os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")  # NumPy would start a thread for each core.
         # Imported lazily: these modules are slow to load.
@@ -70,7 +70,7 @@ def _start(config: Path | None, **given: Any) -> int:
     log.info("stopped")
     if restarts:
         _run_again()
-    return exit_codes.FINE
+    return exit_codes.SUCCESS
 
 
 def _run_again() -> None:

@@ -1,7 +1,7 @@
 """This module runs the SQL with which `duckraft cluster` forms groups and performs a rolling restart.
 
-It connects with the cluster secret, as nodes do, so it needs no user's password. `duckraft.proxy.node.groups.upkeep`
-decides which nodes form each group.
+It connects with the cluster secret, as nodes do, so it needs no user's password.
+`duckraft.proxy.node.groups.maintenance` decides which nodes form each group.
 """
 
 from __future__ import annotations
@@ -15,33 +15,33 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.retry import attempts, retried, until
 from duckraft.engine.types import Row
 from duckraft.proxy.node.directory import cluster_of
-from duckraft.proxy.node.groups.guest import Guest
+from duckraft.proxy.node.groups.group_client import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.secret import read_secret
 
 from .configuration import node_options
 from .local import LocalNode
 
-_LOOK_S, _ANSWER_S = 0.1, 2.0
+_POLL_S, _ANSWER_S = 0.1, 2.0
 _GROUPS = "SELECT group_name, nodes, primary_node, present_nodes FROM duckraft.groups"
 
 
 def form_groups(nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
     """Set the replica count, wait for the groups, and return their descriptions. Raises errors.Error."""
-    with closing(_guest(nodes)) as guest:
+    with closing(_cluster_client(nodes)) as guest:
         return _form(guest, nodes, replicas, timeout_s)
 
 
 def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
     """Run RESTART CLUSTER, and return the node order once the last has stopped serving. Raises errors.Error."""
-    with closing(_guest(nodes)) as guest:
+    with closing(_cluster_client(nodes)) as guest:
         order = [str(name) for (name,) in guest.execute("RESTART CLUSTER")]
     last = next(node for node in nodes if node.name == order[-1])
     until(lambda: not last.serves(_ANSWER_S), timeout_s)
     return order
 
 
-def _guest(nodes: Sequence[LocalNode]) -> Guest:
+def _cluster_client(nodes: Sequence[LocalNode]) -> Guest:
     members = [node_options({}, node.configuration_path).member for node in nodes]
     first = members[0]
     cluster = cluster_of(first.data, first.name)
@@ -56,14 +56,14 @@ def _guest(nodes: Sequence[LocalNode]) -> Guest:
 def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
     """Run a statement and return its rows, retrying until there is a primary or `deadline` passes."""
     return retried(
-        lambda: guest.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _LOOK_S
+        lambda: guest.execute(sql), lambda error: error.retryable, deadline - time.monotonic(), _POLL_S
     )
 
 
 def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
     deadline = time.monotonic() + timeout_s
     _ask(guest, f"SET CLUSTER replicas = {replicas}", deadline)
-    for _ in attempts(deadline - time.monotonic(), _LOOK_S):
+    for _ in attempts(deadline - time.monotonic(), _POLL_S):
         groups = _ask(guest, _GROUPS, deadline)
         kept = {node for _, members, *_ in groups for node in members}
         alone = [node for node in nodes if node.name not in kept]

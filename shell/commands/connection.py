@@ -8,16 +8,16 @@ from typing import TYPE_CHECKING
 
 from duckraft.engine.types import quote_identifier, quote_string
 
+from ..connector import open_database
 from ..exceptions import CommandError
-from ..opening import open_database
-from ..place import place_of
+from ..location import parse_location
 from .command import Command, Group, Names, always
 
 if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 
-def _tell(shell: Interpreter, _: list[str]) -> None:
+def _show_connection(shell: Interpreter, _: list[str]) -> None:
     state = shell.session.transaction_state
     facts = [
         f"Connected to {_place(shell)}.",
@@ -38,7 +38,7 @@ def _place(shell: Interpreter) -> str:
 def _connect(shell: Interpreter, words: list[str]) -> None:
     if shell.session.transaction_state != "none":
         raise CommandError("\\c would roll back the open transaction: COMMIT or ROLLBACK first")
-    place = place_of(words[0]) if words else shell.place
+    place = parse_location(words[0]) if words else shell.place
     if not words or _is_open(shell, place):
         shell.connect(shell.database, shell.place)
     else:
@@ -84,7 +84,7 @@ COMMANDS = (
         group=Group.GENERAL,
         help="Show the current connection and its restrictions.",
         example="\\conninfo",
-        run=_tell,
+        run=_show_connection,
     ),
     Command(
         name="\\c",

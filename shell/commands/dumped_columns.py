@@ -1,7 +1,7 @@
 """This module decides how `.dump` writes each column, so that its script restores the same values.
 
 Most values are written as text. Text does not identify a UNION's member or a VARIANT's type, so these are written as
-the text of a struct that does. `dumping.py` generates the statements.
+the text of a struct that does. `dump.py` generates the statements.
 """
 
 from __future__ import annotations
@@ -47,8 +47,8 @@ Query = Callable[[str], Sequence[Sequence[Any]]]
 
 
 @dataclass(frozen=True, slots=True)
-class Dumped:
-    """`Dumped` describes how a column is dumped. `name` is quoted, and `kind` is the type that is written.
+class DumpedColumn:
+    """`DumpedColumn` describes how a column is dumped. `name` is quoted, and `kind` is the type that is written.
 
     `leaving` is the SQL that produces the dumped value. `arriving` is the SQL that restores the original from it, or
     empty if INSERT's implicit cast does that.
@@ -60,34 +60,34 @@ class Dumped:
     arriving: str = ""
 
 
-def dumped(query: Query, table: str, column: str, kind: str) -> Dumped:
+def plan_column_dump(query: Query, table: str, column: str, kind: str) -> DumpedColumn:
     """Return how to dump a column. `query` runs SQL and returns its rows. Raises errors.Error."""
     name = quote_identifier(column)
     if has_literal(kind):
-        return Dumped(name, kind, name)
+        return DumpedColumn(name, kind, name)
     if kind == "VARIANT":
         return _variant(query, table, name)
     if has_type(kind, "VARIANT"):
         raise _no_text(table, name)
     if unions.has_union(kind):
-        leaving = unions.leaving(name, kind)
+        leaving = unions.encode_sql(name, kind)
         sent = with_texts(query(f"DESCRIBE SELECT {leaving} AS sent FROM {table}")[0][1], "JSON")
-        arriving = unions.arriving(f"CAST({name} AS {sent})", kind)
-        return Dumped(name, "VARCHAR", f"CAST(CAST({leaving} AS {sent}) AS VARCHAR)", arriving)
+        arriving = unions.decode_sql(f"CAST({name} AS {sent})", kind)
+        return DumpedColumn(name, "VARCHAR", f"CAST(CAST({leaving} AS {sent}) AS VARCHAR)", arriving)
     if kind != "JSON" and has_type(
         kind, "JSON"
     ):  # Nested JSON goes through VARCHAR, because a direct cast would reformat it.
         texts = with_texts(kind, "JSON")
-        return Dumped(
+        return DumpedColumn(
             name,
             "VARCHAR",
             f"CAST(CAST({name} AS {texts}) AS VARCHAR)",
             f"CAST(CAST({name} AS {texts}) AS {kind})",
         )
-    return Dumped(name, "VARCHAR", f"CAST({name} AS VARCHAR)")
+    return DumpedColumn(name, "VARCHAR", f"CAST({name} AS VARCHAR)")
 
 
-def _variant(query: Query, table: str, name: str) -> Dumped:
+def _variant(query: Query, table: str, name: str) -> DumpedColumn:
     found = query(f"SELECT DISTINCT variant_typeof({name}) FROM {table} WHERE {name} IS NOT NULL ORDER BY 1")
     held = [str(one) for (one,) in found]
     if any(one.startswith(("OBJECT", "ARRAY")) for one in held):
@@ -98,7 +98,7 @@ def _variant(query: Query, table: str, name: str) -> Dumped:
         for one in held
     )
     packed = f"struct_pack(kind := variant_typeof({name}), text := CAST({name} AS VARCHAR))"
-    return Dumped(
+    return DumpedColumn(
         name,
         "VARCHAR",
         f"CASE WHEN {name} IS NOT NULL THEN CAST({packed} AS VARCHAR) END",

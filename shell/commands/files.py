@@ -17,7 +17,7 @@ def _read(shell: Interpreter, words: list[str]) -> None:
     _run(shell, Path(words[0]).expanduser())
 
 
-def _read_beside(shell: Interpreter, words: list[str]) -> None:
+def _read_relative(shell: Interpreter, words: list[str]) -> None:
     _run(shell, (shell.source.folder or Path()) / Path(words[0]).expanduser())
 
 
@@ -43,10 +43,10 @@ def _write_next(shell: Interpreter, words: list[str]) -> None:
     shell.output.redirect_next(words[0])
 
 
-def _run_before(shell: Interpreter, words: list[str]) -> None:
+def _run_query_buffer(shell: Interpreter, words: list[str]) -> None:
     if words and shell.settings.safe:
         raise CommandError("\\g with a file is not allowed with --safe")
-    sql = shell.statement_before()
+    sql = shell.take_query_buffer()
     if words:
         shell.output.redirect_next(words[0])
     try:
@@ -55,11 +55,11 @@ def _run_before(shell: Interpreter, words: list[str]) -> None:
         shell.output.end_next()
 
 
-def _run_before_expanded(shell: Interpreter, words: list[str]) -> None:
+def _run_query_buffer_expanded(shell: Interpreter, words: list[str]) -> None:
     before = shell.settings.expanded
     shell.settings.expanded = True
     try:
-        _run_before(shell, words)
+        _run_query_buffer(shell, words)
     finally:
         shell.settings.expanded = before
 
@@ -89,7 +89,7 @@ COMMANDS = (
         help="Run a script, with its path relative to the current script.",
         example="\\ir tables.sql",
         leaves_database=True,
-        run=_read_beside,
+        run=_read_relative,
         complete=always(Names.FILES),
     ),
     Command(
@@ -100,7 +100,7 @@ COMMANDS = (
         details=f"Without a file, this is the same as a semicolon.\n{_FILE}",
         example="FROM flights \\g flights.parquet",
         reading=Reading.TARGET,
-        run=_run_before,
+        run=_run_query_buffer,
         complete=always(Names.FILES),
     ),
     Command(
@@ -110,7 +110,7 @@ COMMANDS = (
         help="Like \\g, but with expanded output.",
         example="FROM flights LIMIT 1 \\gx",
         reading=Reading.TARGET,
-        run=_run_before_expanded,
+        run=_run_query_buffer_expanded,
         complete=always(Names.FILES),
     ),
     Command(

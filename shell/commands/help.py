@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ..interpreter import Interpreter
 
 _GAP = "  "
-_LEAST_ROOM = 20
+_MIN_WIDTH = 20
 
 
 def overview(commands: Sequence[Command], columns: int | None) -> str:
@@ -27,7 +27,7 @@ def overview(commands: Sequence[Command], columns: int | None) -> str:
         lines += ["", group]
         for one in members:
             usage = f"{_GAP}{one.usage:{width}}{_GAP}"
-            room = len(one.help) if columns is None else max(columns - len(usage), _LEAST_ROOM)
+            room = len(one.help) if columns is None else max(columns - len(usage), _MIN_WIDTH)
             lines.append(usage + f"\n{' ' * len(usage)}".join(wrap(one.help, room)))
     return "\n".join(
         [*lines, "", "Use \\? COMMAND for details on a command, and \\h for help on SQL statements."]
@@ -53,7 +53,7 @@ def statements() -> dict[str, StatementHelp]:
     return {one.name: one for one in (*SQL_STATEMENTS, *admin)}
 
 
-def _tell_statements(shell: Interpreter, words: list[str]) -> None:
+def _show_statement_help(shell: Interpreter, words: list[str]) -> None:
     known = statements()
     if not words:
         names = "\n".join(f"{_GAP}{name}" for name in known)
@@ -66,10 +66,10 @@ def _tell_statements(shell: Interpreter, words: list[str]) -> None:
         near = difflib.get_close_matches(" ".join(wanted), known, n=1)
         suggestion = f"did you mean {near[0]}? " if near else ""
         raise CommandError(f"no help for {' '.join(words)}: {suggestion}\\h lists the available topics")
-    shell.output.text("\n\n".join(map(_told, found)))
+    shell.output.text("\n\n".join(map(_format_statement_help, found)))
 
 
-def _told(statement: StatementHelp) -> str:
+def _format_statement_help(statement: StatementHelp) -> str:
     grammar = "\n".join(f"{_GAP}{_GAP}{line}" for line in statement.grammar.splitlines())
     return f"{statement.name}: {statement.help}\n{grammar}\n{_GAP}Example: {statement.example};"
 
@@ -81,7 +81,7 @@ COMMANDS = (
         group=Group.GENERAL,
         help="Show syntax and examples for SQL statements; with no argument, list the topics.",
         example="\\h CREATE TABLE",
-        run=_tell_statements,
+        run=_show_statement_help,
         complete=lambda _, __: Names.STATEMENTS,
     ),
 )

@@ -11,16 +11,16 @@ from typing import TYPE_CHECKING
 
 from ..exceptions import CommandError
 from . import (
+    client_copy,
     conditions,
     connection,
-    copying,
     display,
-    dumping,
-    editing,
+    dump,
+    editor,
     files,
     general,
-    help,  # noqa: A004  (the command is called so)
-    plotting,
+    help,  # noqa: A004  (the name of the command)
+    plot,
     programs,
     schema,
     statements,
@@ -37,8 +37,8 @@ if TYPE_CHECKING:
 
 def _help(shell: Interpreter, words: list[str]) -> None:
     r"""Run `\?`, which is defined here because it lists this registry."""
-    told = help.about(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
-    shell.output.text(told)
+    text = help.about(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
+    shell.output.text(text)
 
 
 COMMANDS: tuple[Command, ...] = (
@@ -55,19 +55,19 @@ COMMANDS: tuple[Command, ...] = (
     ),
     *help.COMMANDS,
     *general.COMMANDS,
-    *editing.COMMANDS,
+    *editor.COMMANDS,
     *connection.COMMANDS,
     *programs.COMMANDS,
     *schema.COMMANDS,
-    *dumping.COMMANDS,
+    *dump.COMMANDS,
     *top.COMMANDS,
     *statements.COMMANDS,
-    *plotting.COMMANDS,
+    *plot.COMMANDS,
     *variables.COMMANDS,
     *conditions.COMMANDS,
     *display.COMMANDS,
     *files.COMMANDS,
-    *copying.COMMANDS,
+    *client_copy.COMMANDS,
 )
 """The help lists the commands of each group in this order."""
 
@@ -90,7 +90,7 @@ SHORT_FORMS: dict[str, str] = {
 """Each of these names abbreviates a command, often with its first argument."""
 
 _FIT = "tables are fitted to the terminal width; use \\x or \\pset format box to show long values in full"
-_ELSEWHERE: dict[str, str] = {
+_ALTERNATIVES: dict[str, str] = {
     "\\a": "use \\pset format csv and \\t to print only the values",
     ".last": "use \\pset max_rows 0 and then \\g to show all rows of the last query",
     ".maxwidth": _FIT,
@@ -113,8 +113,8 @@ def command_named(name: str) -> Command:
         spelling = SHORT_FORMS.get(spelling, spelling).split()[0]
         if spelling in BY_NAME:
             return BY_NAME[spelling]
-    if name in _ELSEWHERE:
-        raise CommandError(f"unknown command {name}: {_ELSEWHERE[name]}")
+    if name in _ALTERNATIVES:
+        raise CommandError(f"unknown command {name}: {_ALTERNATIVES[name]}")
     near = difflib.get_close_matches(name, spellings(), n=1, cutoff=0.75)
     suggestion = f"did you mean {near[0]}? " if near else ""
     raise CommandError(f"unknown command {name}: {suggestion}\\? lists all commands")
@@ -132,7 +132,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
     several = line.startswith("\\")
     name, rest = _name_and_rest(line)
     if shell.source.skips and name not in conditions.NAMES:
-        return _behind(name, rest, several)
+        return _skip_command(name, rest, several)
     command = command_named(name)
     if command.leaves_database and shell.settings.safe:
         raise CommandError(f"{name} is not allowed with --safe")
@@ -152,7 +152,7 @@ def _run_first(shell: Interpreter, line: str) -> str:
     return following
 
 
-def _behind(name: str, rest: str, several: bool) -> str:
+def _skip_command(name: str, rest: str, several: bool) -> str:
     """Return the rest of the line after a skipped command."""
     reading = BY_NAME[name].reading if name in BY_NAME else Reading.WORDS
     try:

@@ -33,7 +33,7 @@ class Listing:
         return f"{self.query} WHERE {condition} ORDER BY ALL"
 
 
-def _here(function: str) -> str:
+def _in_this_database(function: str) -> str:
     """Return a subquery of a DuckDB catalog function that excludes other attached databases."""
     return f"(FROM {function}() WHERE database_name IN (system.main.current_database(), 'temp', 'system'))"
 
@@ -41,8 +41,10 @@ def _here(function: str) -> str:
 _RELATIONS = f"""(
     SELECT table_schema AS schema_name, table_name AS name, 'table' AS kind, clause AS sharding, rows
     FROM duckraft.tables
-    UNION ALL SELECT schema_name, view_name, 'view', NULL, NULL FROM {_here("duckdb_views")} WHERE NOT internal
-    UNION ALL SELECT schema_name, sequence_name, 'sequence', NULL, NULL FROM {_here("duckdb_sequences")}
+    UNION ALL SELECT schema_name, view_name, 'view', NULL, NULL
+    FROM {_in_this_database("duckdb_views")} WHERE NOT internal
+    UNION ALL SELECT schema_name, sequence_name, 'sequence', NULL, NULL
+    FROM {_in_this_database("duckdb_sequences")}
     UNION ALL SELECT schema_name, table_name, 'temporary table', NULL, estimated_size FROM duckdb_tables()
     WHERE temporary AND NOT internal)"""
 
@@ -58,13 +60,13 @@ _TABLES = Listing(
 _EVERYTHING = Listing(f"SELECT schema_name AS schema, name, kind, sharding, rows FROM {_RELATIONS}", "name")
 _VIEWS = Listing(
     f"""SELECT schema_name AS schema, view_name AS view, column_count AS columns, sql AS definition
-    FROM {_here("duckdb_views")}""",
+    FROM {_in_this_database("duckdb_views")}""",
     "view_name",
     plain="NOT internal",
 )
 _INDEXES = Listing(
     f"""SELECT schema_name AS schema, table_name AS table, index_name AS index, sql AS definition
-    FROM {_here("duckdb_indexes")}""",
+    FROM {_in_this_database("duckdb_indexes")}""",
     "index_name",
 )
 _SCHEMAS = Listing(
@@ -76,17 +78,18 @@ _SCHEMAS = Listing(
 )
 _FUNCTIONS = Listing(
     f"""SELECT schema_name AS schema, function_name AS function, function_type AS kind, parameters, parameter_types,
-    return_type, description FROM {_here("duckdb_functions")}""",
+    return_type, description FROM {_in_this_database("duckdb_functions")}""",
     "function_name",
     plain="NOT internal",
 )
 _SEQUENCES = Listing(
     f"""SELECT schema_name AS schema, sequence_name AS sequence, start_value, increment_by, min_value, max_value, cycle
-    FROM {_here("duckdb_sequences")}""",
+    FROM {_in_this_database("duckdb_sequences")}""",
     "sequence_name",
 )
 _TYPES = Listing(
-    f"SELECT schema_name AS schema, type_name AS type, logical_type AS kind, labels FROM {_here('duckdb_types')}",
+    f"SELECT schema_name AS schema, type_name AS type, logical_type AS kind, labels"
+    f" FROM {_in_this_database('duckdb_types')}",
     "type_name",
     plain="NOT internal",
 )
@@ -120,35 +123,35 @@ def _describe(shell: Interpreter, words: list[str]) -> None:
             continue
         shell.execute(f"DESCRIBE {_quoted(schema, name)}")
         if clause is not None:
-            _tell_more(shell, f"= ({quote_string(schema)}, {quote_string(name)})", clause)
+            _print_table_details(shell, f"= ({quote_string(schema)}, {quote_string(name)})", clause)
 
 
 def _quoted(schema: str, name: str) -> str:
     return ".".join('"' + part.replace('"', '""') + '"' for part in (schema, name))
 
 
-def _tell_more(shell: Interpreter, is_it: str, clause: str) -> None:
+def _print_table_details(shell: Interpreter, is_it: str, clause: str) -> None:
     """Print a table's keys, indexes and placements. `is_it` is SQL that matches its schema and name."""
-    tell = shell.output.notice
-    tell(clause)
+    notice = shell.output.notice
+    notice(clause)
     ((primary_key, colocated_with),) = shell.query(
         f"SELECT primary_key, colocated_with FROM duckraft.tables WHERE (table_schema, table_name) {is_it}"
     )
     if primary_key:
-        tell(f"PRIMARY KEY ({', '.join(primary_key)})")
+        notice(f"PRIMARY KEY ({', '.join(primary_key)})")
     for (index,) in shell.query(
-        f"SELECT sql FROM {_here('duckdb_indexes')} WHERE (schema_name, table_name) {is_it} ORDER BY ALL"
+        f"SELECT sql FROM {_in_this_database('duckdb_indexes')} WHERE (schema_name, table_name) {is_it} ORDER BY ALL"
     ):
-        tell(str(index).rstrip(";"))
+        notice(str(index).rstrip(";"))
     if colocated_with:
-        tell(f"Co-located with: {', '.join(colocated_with)}")
+        notice(f"Co-located with: {', '.join(colocated_with)}")
     for node, shards, rows, size in shell.query(
         "SELECT node, system.main.list(shard ORDER BY shard), system.main.sum(rows)::BIGINT,"
         " system.main.format_bytes(system.main.sum(bytes)::BIGINT) "
         f"FROM duckraft.shards WHERE (table_schema, table_name) {is_it} GROUP BY node ORDER BY node"
     ):
         held = "no response" if rows is None else f"{rows:,} {'row' if rows == 1 else 'rows'}, {size}"
-        tell(f"On {node}: {_numbers(shards)} with {held}")
+        notice(f"On {node}: {_numbers(shards)} with {held}")
 
 
 def _numbers(shards: Sequence[int]) -> str:

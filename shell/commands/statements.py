@@ -21,7 +21,7 @@ r"""`\gexec` rejects a result with more rows than this as a likely mistake."""
 def _watch(shell: Interpreter, words: list[str]) -> None:
     seconds = number(words[0], "\\watch") if words else _EVERY_S
     times = int(number(words[1], "\\watch")) if len(words) > 1 else None
-    sql = shell.statement_before()
+    sql = shell.take_query_buffer()
     done = 0
     try:
         while True:
@@ -50,7 +50,7 @@ def number(word: str, command: str) -> float:
 
 def _print(shell: Interpreter, _: list[str]) -> None:
     begun = shell.source.unfinished
-    shell.output.text(shell.statement_before())
+    shell.output.text(shell.take_query_buffer())
     shell.source.unfinished = begun
 
 
@@ -60,7 +60,7 @@ def _reset(shell: Interpreter, _: list[str]) -> None:
 
 
 def _run_values(shell: Interpreter, _: list[str]) -> None:
-    rows = shell.read(shell.statement_before(), rows_max=_ROWS_MAX + 1)[1]
+    rows = shell.read(shell.take_query_buffer(), rows_max=_ROWS_MAX + 1)[1]
     if len(rows) > _ROWS_MAX:
         raise CommandError(f"\\gexec is limited to {_ROWS_MAX:,} rows")
     for row in rows:
@@ -72,7 +72,7 @@ def _run_values(shell: Interpreter, _: list[str]) -> None:
 
 
 def _describe(shell: Interpreter, _: list[str]) -> None:
-    shell.execute(f"DESCRIBE {shell.statement_before()}")
+    shell.execute(f"DESCRIBE {shell.take_query_buffer()}")
 
 
 COMMANDS = (

@@ -48,7 +48,7 @@ def _settable(shell: Interpreter, words: Sequence[str]) -> Completions:
 
 
 def _set_from_row(shell: Interpreter, words: list[str]) -> None:
-    columns, rows = shell.read(shell.statement_before(), rows_max=2)
+    columns, rows = shell.read(shell.take_query_buffer(), rows_max=2)
     if len(rows) != 1:
         raise CommandError(
             f"\\gset requires exactly one row, but the query returned {('more' if rows else 'none')}"

@@ -21,7 +21,7 @@ import click
 from platformdirs import user_config_path
 
 from duckraft.engine.errors import DataError, Error, ProgrammingError
-from duckraft.engine.storage.text_files.small import read_small
+from duckraft.engine.storage.text_files.small_files import read_small
 
 OPTIONS = ("color", "format", "no-header", "null", "quiet", "theme", "timing")
 """The `shell` section allows only these display options, so it cannot change what a statement does."""
@@ -45,13 +45,13 @@ def read_options(parameters: Iterable[click.Parameter]) -> dict[str, Any]:
     for key, value in section.items():
         name = key.replace("_", "-")
         if name not in OPTIONS:
-            raise _wrong(
+            raise _config_error(
                 path, f"unrecognized setting shell.{key}", f"Available settings: {', '.join(OPTIONS)}."
             )
         parameter = named[name]
         kind = bool if isinstance(parameter, click.Option) and parameter.is_flag else str
         if not isinstance(value, kind):
-            raise _wrong(
+            raise _config_error(
                 path, f"shell.{key} must be {('true or false' if kind is bool else 'a quoted string')}"
             )
         found[str(parameter.name)] = value
@@ -66,7 +66,7 @@ def service_url(name: str) -> str:
     url = services.get(name)
     if not isinstance(url, str):
         known = ", ".join(services) or "none"
-        raise _wrong(path, f"service {name} is not defined", f"Defined under [services]: {known}.")
+        raise _config_error(path, f"service {name} is not defined", f"Defined under [services]: {known}.")
     if Target.parse(url).password is not None:
         check_private(path, "the configuration file, which contains a password,")
     return url
@@ -82,15 +82,17 @@ def _section(name: str) -> tuple[Path, dict[str, Any]]:
     except DataError as error:
         raise ProgrammingError(error.message, sqlstate="F0000", hint=error.hint) from None
     except (OSError, ValueError) as error:
-        raise _wrong(path, str(error)) from None
+        raise _config_error(path, str(error)) from None
     unknown = sorted(content.keys() - {"shell", "services"})
     if unknown:
-        raise _wrong(path, f"unrecognized section {unknown[0]}", "Valid sections are [shell] and [services].")
+        raise _config_error(
+            path, f"unrecognized section {unknown[0]}", "Valid sections are [shell] and [services]."
+        )
     section = content.get(name, {})
     if not isinstance(section, dict):
-        raise _wrong(path, f"{name} must be a section: [{name}]")
+        raise _config_error(path, f"{name} must be a section: [{name}]")
     return path, section
 
 
-def _wrong(path: Path, what: str, hint: str = "") -> Error:
+def _config_error(path: Path, what: str, hint: str = "") -> Error:
     return ProgrammingError(f"{path}: {what}", sqlstate="F0000", hint=hint or None)

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column
 
-from .batch import Batch, Texts, every
+from .batch import Batch, Texts, uniform_separators
 from .cells import CONTROLS, display_width, pad, show_controls
 from .format import Style
 from .value_types import parse_type
@@ -60,7 +60,9 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, li
     widths = [display_width(name) if style.header else 0 for name in names]
     for _, cells in sample:
         widths = _widened(widths, cells)
-    between = every(f" {lines.between} ", len(columns), f"{lines.left} ", f" {lines.right}".rstrip() + "\n")
+    between = uniform_separators(
+        f" {lines.between} ", len(columns), f"{lines.left} ", f" {lines.right}".rstrip() + "\n"
+    )
 
     def body(batch: Batch, cells: list[Texts]) -> str:
         padded = [

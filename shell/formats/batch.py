@@ -1,8 +1,8 @@
 """This module defines the columns of strings that formats work on, whether rows are Python values or Arrow.
 
 Each format is thus written once and is fast for both. Values are converted only on demand, so rows that are merely
-counted are almost free. `value_batch.py` and `arrow_batch.py` are the implementations, and `reading.py` chooses between
-them.
+counted are almost free. `value_batch.py` and `arrow_batch.py` are the implementations, and `batch_reader.py` chooses
+between them.
 """
 
 from __future__ import annotations
@@ -72,6 +72,6 @@ class Batch(ABC):
         """Join all rows into one string, with each row's cells interleaved with `between`. No cell may be NULL."""
 
 
-def every(separator: str, count: int, before: str = "", after: str = "\n") -> list[str]:
+def uniform_separators(separator: str, count: int, before: str = "", after: str = "\n") -> list[str]:
     """Return the `between` argument of `joined` for `count` columns with a uniform separator."""
     return [before, *[separator] * (count - 1), after]

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .format import Format, Style
 from .value_types import parse_type
 
@@ -23,7 +23,7 @@ _FORMULA = re.compile("^'*[-=+@\t\r\n\uff1d\uff0b\uff0d\uff20]")
 _NUMBER = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?")
 
 
-def _kept_as_text(text: str) -> str:
+def _escape_formula(text: str) -> str:
     return text if _NUMBER.fullmatch(text) else f"'{text}"
 
 
@@ -36,17 +36,17 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
     null = style.null_or("")
     special = re.compile(f'["\r\n{re.escape(style.separator)}]|^$|^{re.escape(null)}$')
     is_number = [parse_type(column.type).is_number for column in columns]
-    between = every(style.separator, len(columns))
+    between = uniform_separators(style.separator, len(columns))
     if style.header:
         names = [column.name for column in columns]
         if not style.formulas:
-            names = [_kept_as_text(name) if _FORMULA.search(name) else name for name in names]
+            names = [_escape_formula(name) if _FORMULA.search(name) else name for name in names]
         yield style.separator.join(_quote(name) if special.search(name) else name for name in names) + "\n"
     for batch in batches:
         fields = batch.texts()
         if not style.formulas:
             fields = [
-                texts if plain else texts.changed(_FORMULA, _kept_as_text)
+                texts if plain else texts.changed(_FORMULA, _escape_formula)
                 for texts, plain in zip(fields, is_number, strict=True)
             ]
         fields = [

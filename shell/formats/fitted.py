@@ -54,7 +54,7 @@ def render(
     columns: Sequence[Column], batches: Iterable[Batch], style: Style, screen: Screen
 ) -> Iterator[str]:
     """Yield the whole table in one piece, and then its footer."""
-    top, bottom, count = _ends(batches, screen.max_rows)
+    top, bottom, count = _head_and_tail(batches, screen.max_rows)
     if len(columns) == count == 1:
         text = top[0].cells()[0][0] or ""
         if "\n" in text or display_width(text) > screen.width - 4:
@@ -67,15 +67,15 @@ def render(
     yield "".join(_lines(fitting, widths, gap_after, null, style))
     rows_shown = sum(map(len, chain(top, bottom)))
     columns_shown = sum(not one.gap for one in fitting)
-    told = _count(count, rows_shown, "row")
+    footer = _count(count, rows_shown, "row")
     if columns_shown < len(columns):
-        told += f"; {_count(len(columns), columns_shown, 'column')}: \\x shows all"
+        footer += f"; {_count(len(columns), columns_shown, 'column')}: \\x shows all"
     elif rows_shown < count:
-        told += ": \\pset max_rows 0 shows all"
-    yield style.theme.paint(style.theme.quiet, f"({told})") + "\n"
+        footer += ": \\pset max_rows 0 shows all"
+    yield style.theme.paint(style.theme.quiet, f"({footer})") + "\n"
 
 
-def has_room(columns: Sequence[Column], rows: Batch, style: Style, screen: Screen) -> bool:
+def fits_all_columns(columns: Sequence[Column], rows: Batch, style: Style, screen: Screen) -> bool:
     """Return whether a table that begins with these rows can show all columns."""
     shown = _columns(columns, [rows.part(0, min(len(rows), screen.max_rows or len(rows)))])
     fitting, _ = fit(shown, show_controls(style.null_or("NULL")), screen.width)
@@ -86,7 +86,7 @@ def _count(count: int, shown: int, what: str) -> str:
     return f"{count:,} {what}{'' if count == 1 else 's'}" + (f", {shown:,} shown" if shown < count else "")
 
 
-def _ends(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch], list[Batch], int]:
+def _head_and_tail(batches: Iterable[Batch], max_rows: int) -> tuple[list[Batch], list[Batch], int]:
     """Return the rows to show before and after the gap, and the total count. Without a gap, all are before."""
     first: list[Batch] = []
     last: deque[Batch] = deque()

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .cells import CONTROLS, show_controls
 from .format import Format, Style
 
@@ -23,7 +23,7 @@ def _cell(text: str) -> str:
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield the HTML table, with one line per row."""
     null = f"<em>{_cell(style.null_or('NULL'))}</em>"
-    between = every("</td><td>", len(columns), "<tr><td>", "</td></tr>\n")
+    between = uniform_separators("</td><td>", len(columns), "<tr><td>", "</td></tr>\n")
     yield "<table>\n"
     if style.header:
         yield f"<tr>{''.join(f'<th>{_cell(column.name)}</th>' for column in columns)}</tr>\n"

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column, quote_identifier
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .format import Format, Style
 from .value_types import parse_type
 
@@ -29,7 +29,7 @@ def has_literal(type_name: str) -> bool:
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield the INSERT statements, which list the columns only if `style.header` is set."""
     names = f" ({', '.join(quote_identifier(column.name) for column in columns)})" if style.header else ""
-    between = every(", ", len(columns), ",\n(", ")")
+    between = uniform_separators(", ", len(columns), ",\n(", ")")
     is_bare = [has_literal(column.type) for column in columns]
     count = 0  # This counts the rows in the current statement.
     for batch in batches:
@@ -39,7 +39,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
             literals = [
                 texts.changed(_NO_NUMBER, lambda text: f"'{text}'")
                 if bare
-                else texts.changed(_QUOTE, _doubled).enclosed("'", "'").changed(_FRAGILE, _robust)
+                else texts.changed(_QUOTE, _doubled).enclosed("'", "'").changed(_FRAGILE, _escaped_literal)
                 for texts, bare in zip(part.texts(), is_bare, strict=True)
             ]
             rows = part.joined([one.filled("NULL") for one in literals], between)
@@ -57,7 +57,7 @@ def _doubled(text: str) -> str:
     return text.replace("'", "''")
 
 
-def _robust(literal: str) -> str:
+def _escaped_literal(literal: str) -> str:
     """Rewrite a string literal with backslash escapes.
 
     NUL has no escape, so it is inserted by `concat_ws`; a long chain of `||` would nest too deeply.

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .cells import CONTROLS, show_controls
 from .format import Format, Style
 from .value_types import parse_type
@@ -21,23 +21,23 @@ _ESCAPES = {
     "|": "\\textbar{}",
     **{char: "\\" + char for char in "&%$#_{}"},
 }
-_MEANT = re.compile("[\\\\~^<>|&%$#_{}]")
-_JOINED = re.compile("-(?=-)|'(?=')|[`?!](?=`)|,(?=,)")
+_RESERVED = re.compile("[\\\\~^<>|&%$#_{}]")
+_LIGATURE = re.compile("-(?=-)|'(?=')|[`?!](?=`)|,(?=,)")
 """This matches a character that would form a ligature with the next."""
 _OPTION = re.compile(r"^(\s*)([\[*])")
 """This matches a leading `[` or `*`, which LaTeX would read as an option of the preceding line break."""
-_SPECIAL = re.compile(f"{CONTROLS.pattern}|{_MEANT.pattern}|--|''|``|,,|[?!]`|^ *[\\[*]")
+_SPECIAL = re.compile(f"{CONTROLS.pattern}|{_RESERVED.pattern}|--|''|``|,,|[?!]`|^ *[\\[*]")
 
 
 def _cell(text: str) -> str:
-    escaped = _MEANT.sub(lambda match: _ESCAPES[match[0]], show_controls(text.replace("\n", " ")))
-    return _OPTION.sub(r"\1{\2}", _JOINED.sub(r"\g<0>{}", escaped))
+    escaped = _RESERVED.sub(lambda match: _ESCAPES[match[0]], show_controls(text.replace("\n", " ")))
+    return _OPTION.sub(r"\1{\2}", _LIGATURE.sub(r"\g<0>{}", escaped))
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield the table, with rules at the top, under the header and at the bottom."""
     null = _cell(style.null_or("NULL"))
-    between = every(" & ", len(columns), "", " \\\\\n")
+    between = uniform_separators(" & ", len(columns), "", " \\\\\n")
     places = "".join("r" if parse_type(column.type).is_number else "l" for column in columns)
     yield f"\\begin{{tabular}}{{{places}}}\n\\hline\n"
     if style.header:

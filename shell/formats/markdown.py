@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .cells import CONTROLS, show_controls
 from .format import Format, Style
 from .value_types import parse_type
@@ -30,7 +30,7 @@ def _cell(text: str) -> str:
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield the table. Without a header it has only rows, which can be appended to another table."""
     null = _cell(style.null_or("NULL"))
-    between = every(" | ", len(columns), "| ", " |\n")
+    between = uniform_separators(" | ", len(columns), "| ", " |\n")
     if style.header:
         rules = ("---:" if parse_type(column.type).is_number else "---" for column in columns)
         yield f"| {' | '.join(_cell(column.name) for column in columns)} |\n| {' | '.join(rules)} |\n"

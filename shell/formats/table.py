@@ -23,7 +23,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
         coming = iter(batches)
         first = list(islice(coming, 1))
         batches = chain(first, coming)
-        if first and not fitted.has_room(columns, first[0], style, style.screen):
+        if first and not fitted.fits_all_columns(columns, first[0], style, style.screen):
             from . import vertical
 
             return vertical.render(columns, batches, style)

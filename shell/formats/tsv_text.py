@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from duckraft.engine.types import Column
 
-from .batch import Batch, every
+from .batch import Batch, uniform_separators
 from .format import Format, Style
 
 _SPECIAL = re.compile("[\\\\\t\n\r]")
@@ -24,7 +24,7 @@ def _field(text: str) -> str:
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
     """Yield the header and then one line per row."""
     null = style.null_or("\\N")
-    between = every("\t", len(columns))
+    between = uniform_separators("\t", len(columns))
     if style.header:
         yield "\t".join(_field(column.name) for column in columns) + "\n"
     for batch in batches:

@@ -106,14 +106,14 @@ class CatalogReader:
                 self._read()
             except Error:
                 # Completion is optional, and the user's next statement will report the problem.
-                self._leave()
+                self._close_session()
             if not self._wanted.is_set():
                 self._done.set()
-        self._leave()
+        self._close_session()
 
     def _read(self) -> None:
         if self._is_stale:
-            self._leave()
+            self._close_session()
             self._is_stale = False
         from duckraft.engine.database import Database
 
@@ -148,7 +148,7 @@ class CatalogReader:
         finally:
             result.close()
 
-    def _leave(self) -> None:
+    def _close_session(self) -> None:
         session, self._session = self._session, None
         if session is not None:
             session.close()

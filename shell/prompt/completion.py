@@ -1,7 +1,7 @@
 """This module computes the completions at the cursor, for Tab and for the automatic menu.
 
 It never queries the database or blocks, so it is as fast with 10,000 tables as with ten. `catalog_reader.py` supplies
-the names, `cursor.py` the syntactic context, `scope.py` the tables in scope, and `matching.py` the ranking.
+the names, `cursor.py` the syntactic context, `scope.py` the tables in scope, and `matcher.py` the ranking.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from ..commands.help import statements
 from .catalog_reader import CatalogReader
 from .cursor import Cursor, Place, cursor_in
 from .known_names import Relation
-from .matching import ALIAS, CALL, CLAUSE, COLUMN, Offer, best
+from .matcher import ALIAS, CALL, CLAUSE, COLUMN, Candidate, best_matches
 from .scope import Source, sources_at
 from .vocabulary import CLAUSES, COLOURED, STATEMENTS, USUAL_TYPES
 
@@ -50,23 +50,23 @@ class ShellCompleter(Completer):
             length = len(typed)
         else:
             cursor = cursor_in(document.text, document.cursor_position)
-            if not complete_event.completion_requested and not self._is_of_use(cursor):
+            if not complete_event.completion_requested and not self._opens_automatically(cursor):
                 return
             typed, length = cursor.typed, cursor.length
             if cursor.place is Place.FILE:
                 typed = typed.rpartition("/")[2]
                 length = len(typed)
             offers = self._offers(cursor)
-        for offer in best(typed, list(offers)):
+        for offer in best_matches(typed, list(offers)):
             yield Completion(offer.text, -length, display_meta=offer.meaning)
 
-    def _is_of_use(self, cursor: Cursor) -> bool:
+    def _opens_automatically(self, cursor: Cursor) -> bool:
         """Return whether the menu opens automatically: after a dot, in a file name, or in a word that is no keyword."""
         if cursor.place in (Place.MEMBER, Place.FILE):
             return True
         return bool(cursor.typed) and cursor.typed.upper() not in COLOURED
 
-    def _command_words(self, line: str) -> tuple[str, Iterable[Offer]]:
+    def _command_words(self, line: str) -> tuple[str, Iterable[Candidate]]:
         """Return the partial word at the end of a command line, and its candidates."""
         word = line.rpartition(" ")[2]
         offered = completions(self._shell, line)
@@ -74,25 +74,25 @@ class ShellCompleter(Completer):
             return word.rpartition("/")[2], _files(word)
         if not isinstance(offered, Names):
             meanings = offered if isinstance(offered, Mapping) else dict.fromkeys(offered, "")
-            return word, [Offer(text, meaning) for text, meaning in meanings.items()]
+            return word, [Candidate(text, meaning) for text, meaning in meanings.items()]
         return word, self._named(offered)
 
-    def _named(self, kind: Names) -> Iterator[Offer]:
+    def _named(self, kind: Names) -> Iterator[Candidate]:
         """Yield all names of one kind as candidates for a command's argument."""
         names = self._reader.names
         match kind:
             case Names.TABLES:
                 yield from self._reader.names.tables
             case Names.SCHEMAS:
-                yield from (Offer(schema, "schema") for schema in _schemas(names.relations))
+                yield from (Candidate(schema, "schema") for schema in _schemas(names.relations))
             case Names.FUNCTIONS:
-                yield from (Offer(one.name, one.signature) for one in names.functions)
+                yield from (Candidate(one.name, one.signature) for one in names.functions)
             case Names.COMMANDS:
-                yield from (Offer(text, meaning) for text, meaning in spellings().items())
+                yield from (Candidate(text, meaning) for text, meaning in spellings().items())
             case Names.STATEMENTS:
-                yield from (Offer(name, one.help) for name, one in statements().items())
+                yield from (Candidate(name, one.help) for name, one in statements().items())
 
-    def _offers(self, cursor: Cursor) -> Iterator[Offer]:
+    def _offers(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield all candidates for a position in a statement, without filtering by the typed prefix."""
         names = self._reader.names
         match cursor.place:
@@ -102,10 +102,10 @@ class ShellCompleter(Completer):
                 if not isinstance(self._shell.place, str):  # A server's files cannot be listed locally.
                     yield from _files(cursor.typed)
             case Place.TYPE:
-                yield from (Offer(name, "type", weight=name not in USUAL_TYPES) for name in names.types)
+                yield from (Candidate(name, "type", weight=name not in USUAL_TYPES) for name in names.types)
             case Place.SETTING:
                 yield from _admin_words(cursor)
-                yield from (Offer(name, meaning) for name, meaning in names.settings.items())
+                yield from (Candidate(name, meaning) for name, meaning in names.settings.items())
             case Place.START:
                 yield from _admin_words(cursor)
                 yield from _phrases(STATEMENTS, cursor)
@@ -114,11 +114,11 @@ class ShellCompleter(Completer):
             case Place.RELATION:
                 yield from _admin_words(cursor)
                 _, expressions = sources_at(cursor.statement, cursor.offset, names.columns)
-                yield from (Offer(names.quoted(one.name), "WITH") for one in expressions.values())
+                yield from (Candidate(names.quoted(one.name), "WITH") for one in expressions.values())
                 yield from names.tables
                 if cursor.typed:
                     yield from (
-                        Offer(f"{one.name}(", one.signature, CALL)
+                        Candidate(f"{one.name}(", one.signature, CALL)
                         for one in names.functions
                         if one.gives_table
                     )
@@ -126,7 +126,7 @@ class ShellCompleter(Completer):
                 yield from _admin_words(cursor)
                 yield from self._expression(cursor)
 
-    def _members(self, cursor: Cursor) -> Iterator[Offer]:
+    def _members(self, cursor: Cursor) -> Iterator[Candidate]:
         """Yield the columns of the table, or the tables of the schema, named before the dot."""
         names, qualifier = self._reader.names, [part.lower() for part in cursor.qualifier]
         if not qualifier:
@@ -134,39 +134,39 @@ class ShellCompleter(Completer):
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
         meant = [one for one in sources if one.columns and [one.name.lower()] == qualifier]
         for source in meant:
-            yield from (Offer(names.quoted(column.name), column.type) for column in source.columns)
+            yield from (Candidate(names.quoted(column.name), column.type) for column in source.columns)
         for one in names.relations if not meant else ():
             if one.schema.lower() == qualifier[-1]:
-                yield Offer(names.quoted(one.name), one.kind)
+                yield Candidate(names.quoted(one.name), one.kind)
 
-    def _expression(self, cursor: Cursor) -> Iterator[Offer]:
+    def _expression(self, cursor: Cursor) -> Iterator[Candidate]:
         names = self._reader.names
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
         if cursor.word(1) == "ON":
-            yield from (Offer(text, "join", COLUMN) for text in _conditions(sources))
+            yield from (Candidate(text, "join", COLUMN) for text in _conditions(sources))
         for source in sources:
             for column in source.columns:
-                yield Offer(names.quoted(column.name), f"{column.type} · {source.name}", COLUMN)
+                yield Candidate(names.quoted(column.name), f"{column.type} · {source.name}", COLUMN)
         if not sources and cursor.typed:
             yield from names.all_columns
-        yield from (Offer(names.quoted(one.name), "table", ALIAS) for one in sources if one.name)
+        yield from (Candidate(names.quoted(one.name), "table", ALIAS) for one in sources if one.name)
         yield from _phrases(CLAUSES, cursor)
         if cursor.typed:
             yield from names.calls
 
 
-def _admin_words(cursor: Cursor) -> Iterator[Offer]:
+def _admin_words(cursor: Cursor) -> Iterator[Candidate]:
     """Yield the words that can continue an admin command, with its help if a word completes it."""
     from duckraft.engine.admin import registry  # Imported lazily: only completion needs it.
 
     said = [lexeme.upper for lexeme in cursor.before]
     for word in registry.continuations(cursor.before):
         command = registry.BY_NAME.get((*said, word))
-        yield Offer(_in_case(word, cursor), command.help if command is not None else "command")
+        yield Candidate(_in_case(word, cursor), command.help if command is not None else "command")
 
 
-def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Offer]:
-    return (Offer(_in_case(phrase, cursor), "", CLAUSE) for phrase in phrases)
+def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Candidate]:
+    return (Candidate(_in_case(phrase, cursor), "", CLAUSE) for phrase in phrases)
 
 
 def _in_case(word: str, cursor: Cursor) -> str:
@@ -190,7 +190,7 @@ def _schemas(relations: Iterable[Relation]) -> list[str]:
     return sorted({one.schema for one in relations})
 
 
-def _files(typed: str) -> Iterator[Offer]:
+def _files(typed: str) -> Iterator[Candidate]:
     """Yield the entries in the directory of a partial path. Hidden ones require a typed leading dot."""
     folder, _, name = typed.rpartition("/")
     place = Path(f"{folder}/" if "/" in typed else ".").expanduser()
@@ -200,4 +200,4 @@ def _files(typed: str) -> Iterator[Offer]:
         return
     for entry in entries:
         if not entry.name.startswith(".") or name.startswith("."):
-            yield Offer(entry.name + ("/" if entry.is_dir() else ""))
+            yield Candidate(entry.name + ("/" if entry.is_dir() else ""))

@@ -104,14 +104,14 @@ def _place(before: Sequence[Lexeme]) -> Place:
     first, last = before[0].upper, before[-1]
     if last.text == ".":
         return Place.MEMBER
-    if last.text == "::" or (last.upper == "AS" and _calls(before) in ("CAST", "TRY_CAST")):
+    if last.text == "::" or (last.upper == "AS" and _enclosing_function(before) in ("CAST", "TRY_CAST")):
         return Place.TYPE
     if last.upper == "AS":
         return Place.EXPRESSION if first in ("CREATE", "WITH", "PREPARE") else Place.NOTHING
     if last.upper in _TABLES_FOLLOW:
         if last.upper == "TABLE" and first == "CREATE":
             return Place.NOTHING
-        is_clause = last.upper != "FROM" or _calls(before) not in _FROM_IS_NO_CLAUSE_IN
+        is_clause = last.upper != "FROM" or _enclosing_function(before) not in _FROM_IS_NO_CLAUSE_IN
         is_comparison = len(before) > 1 and before[-2].upper == "DISTINCT"
         return Place.RELATION if is_clause and not is_comparison else Place.EXPRESSION
     if last.text == "," and _is_among_tables(before):
@@ -122,7 +122,7 @@ def _place(before: Sequence[Lexeme]) -> Place:
     return Place.EXPRESSION
 
 
-def _calls(before: Sequence[Lexeme]) -> str:
+def _enclosing_function(before: Sequence[Lexeme]) -> str:
     """Return the upper-case name of the function whose argument list is still open, or ""."""
     opening = _opening(before)
     return before[opening - 1].upper if opening > 0 else ""
@@ -159,7 +159,7 @@ def _takes_a_file(before: Sequence[Lexeme]) -> bool:
     """Return whether a string after these lexemes is a file name."""
     if before and before[-1].upper in _FILES_FOLLOW:
         return True
-    return _calls(before).startswith(_READS_FILES)
+    return _enclosing_function(before).startswith(_READS_FILES)
 
 
 def _is_name(lexeme: Lexeme) -> bool:

@@ -28,8 +28,8 @@ from prompt_toolkit.styles import Style
 from ..interpreter import Interpreter
 from ..messages import describe_os_error, wants_colour
 from .catalog_reader import CatalogReader
+from .completeness import is_finished, open_by_line
 from .completion import ShellCompleter
-from .ending import is_finished, open_by_line
 from .highlighting import LONGEST_TEXT, STYLES, SqlLexer
 from .history import SharedHistory, history_path
 from .prompt_text import continuation_text
@@ -68,8 +68,8 @@ class Editor:
         # Up searches the history by prefix. Setting this as a session option would disable the menu.
         buffer = self._session.default_buffer
         buffer.enable_history_search = to_filter(True)
-        buffer.on_text_changed += self._make_room
-        buffer.on_completions_changed += self._make_room
+        buffer.on_text_changed += self._reserve_menu_space
+        buffer.on_completions_changed += self._reserve_menu_space
 
     def read(self, prompt: str, text: str, is_shown: Callable[[], None]) -> str:
         """Read input, prefilled with `text`. `is_shown` is called once the prompt is on screen.
@@ -90,7 +90,7 @@ class Editor:
             pre_run=lambda: _soon(is_shown),
         )
 
-    def _make_room(self, _: Buffer) -> None:
+    def _reserve_menu_space(self, _: Buffer) -> None:
         """Reserve space for the completion menu once the user starts typing."""
         self._session.reserve_space_for_menu = _MENU_LINES
 

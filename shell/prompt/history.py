@@ -20,7 +20,7 @@ from duckraft.engine.access.masking import masked
 
 READ_BYTES = 1_000_000
 """This much of the end of the file is read, which is some ten thousand statements."""
-_KEPT_BYTES = 4 * READ_BYTES
+_FILE_BYTES_MAX = 4 * READ_BYTES
 """A file larger than this is truncated to `READ_BYTES`."""
 _PASSWORD_OF_ADDRESS = re.compile(r"(://[^\s/:@'\"]*:)[^\s/'\"]+(?=@)")
 r"""This matches the password in a URL, as in `\c duckraft://ada:secret@host`."""
@@ -44,7 +44,7 @@ class SharedHistory(History):
         path.parent.mkdir(parents=True, exist_ok=True)
         path.touch(mode=0o600)
         self._read_to = 0
-        if path.stat().st_size > _KEPT_BYTES:
+        if path.stat().st_size > _FILE_BYTES_MAX:
             self._cut()
 
     def load_history_strings(self) -> Iterable[str]:

@@ -16,16 +16,16 @@ class Interrupts:
     """This context manager installs the SIGINT handler of the interactive shell."""
 
     def __init__(self) -> None:
-        self._noted = False
+        self._is_pending = False
         self._raises = False
 
     def forget(self) -> None:
         """Discard any recorded Ctrl-C, which was meant for work that has ended."""
-        self._noted = False
+        self._is_pending = False
 
     def run(self, work: Callable[[], None]) -> bool:
         """Call `work` unless a Ctrl-C has arrived since `forget`. Return whether it ran to completion."""
-        if self._noted:
+        if self._is_pending:
             return False
         try:
             try:
@@ -39,17 +39,17 @@ class Interrupts:
 
     def __enter__(self) -> Interrupts:
         self._previous = signal.getsignal(signal.SIGINT)
-        self._handle(self._struck)
+        self._handle(self._on_sigint)
         return self
 
     def __exit__(self, *_: object) -> None:
         self._handle(self._previous)
 
-    def _struck(self, _: int, __: FrameType | None) -> None:
+    def _on_sigint(self, _: int, __: FrameType | None) -> None:
         if self._raises:
             self._raises = False  # A second interrupt could escape while the first is being handled.
             raise KeyboardInterrupt
-        self._noted = True
+        self._is_pending = True
 
     def _handle(self, handler: Callable[[int, FrameType | None], object] | int | None) -> None:
         if threading.current_thread() is threading.main_thread():

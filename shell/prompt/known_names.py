@@ -16,7 +16,7 @@ from duckraft.engine.catalog.capture import SCHEMA
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Column, Row, quote_identifier
 
-from .matching import CALL, COLUMN, Offer
+from .matcher import CALL, COLUMN, Candidate
 
 if TYPE_CHECKING:
     from duckraft.engine.catalog.model import Catalog
@@ -72,29 +72,29 @@ class Names:
         return found
 
     @cached_property
-    def tables(self) -> list[Offer]:
+    def tables(self) -> list[Candidate]:
         """Return the tables and views as candidates, qualified and quoted as needed."""
         return [
-            Offer(self._written(one), one.kind, weight=one.kind == "system table")
+            Candidate(self._written(one), one.kind, weight=one.kind == "system table")
             for one in (*self.temporary, *self.relations)
         ]
 
     @cached_property
-    def all_columns(self) -> list[Offer]:
+    def all_columns(self) -> list[Candidate]:
         """Return the columns of all user tables as candidates, for a statement that names no table yet."""
         homes: dict[str, list[str]] = {}
         for one in (*self.temporary, *self.relations):
             for column in one.columns if one.kind != "system table" else ():
                 homes.setdefault(column.name, []).append(one.name)
         return [
-            Offer(self.quoted(name), tables[0] if len(tables) == 1 else f"{len(tables)} tables", COLUMN)
+            Candidate(self.quoted(name), tables[0] if len(tables) == 1 else f"{len(tables)} tables", COLUMN)
             for name, tables in homes.items()
         ]
 
     @cached_property
-    def calls(self) -> list[Offer]:
+    def calls(self) -> list[Candidate]:
         """Return the functions as candidates, each with its opening parenthesis."""
-        return [Offer(f"{one.name}(", one.signature, CALL) for one in self.functions]
+        return [Candidate(f"{one.name}(", one.signature, CALL) for one in self.functions]
 
     def prepare(self) -> None:
         """Compute the cached properties now, so that no keystroke has to wait for them."""

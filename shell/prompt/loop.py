@@ -42,9 +42,9 @@ def run_prompt(shell: Interpreter) -> int:
                 except KeyboardInterrupt:
                     continue
                 except EOFError:
-                    return exit_codes.FINE
+                    return exit_codes.SUCCESS
                 except Quit as quit_:
-                    return quit_.code or exit_codes.FINE
+                    return quit_.code or exit_codes.SUCCESS
         finally:
             prompt.close()
 
@@ -80,11 +80,11 @@ class Prompt:
             self._forget_session()
         prompt = prompt_text(self._name, shell.session.transaction_state, self._consistency)
         begun, shell.next_input = shell.next_input, ""
-        text = self._editor.read(prompt, begun, self._is_shown)
+        text = self._editor.read(prompt, begun, self._on_shown)
         if not self._interrupts.run(lambda: self._run(text)):
             shell.output.notice("Canceled.")
 
-    def _is_shown(self) -> None:
+    def _on_shown(self) -> None:
         """Discard earlier interrupts and refresh the completion names, now that the prompt is on screen."""
         self._interrupts.forget()
         self._reader.look()
@@ -98,7 +98,7 @@ class Prompt:
                 return
             shell.next_input = ""
         run_input(shell, text)
-        self._learn(text)
+        self._refresh_session_state(text)
 
     def close(self) -> None:
         """Stop the background catalog reader."""
@@ -123,7 +123,7 @@ class Prompt:
         self._consistency = DEFAULT_CONSISTENCY
         self._reader.start_over()
 
-    def _learn(self, text: str) -> None:
+    def _refresh_session_state(self, text: str) -> None:
         """Query the session for its consistency level and temporary tables if `text` may have changed them."""
         shell = self._shell
         if shell.session.closed or shell.session.transaction_state == "failed":

@@ -1,6 +1,6 @@
 r"""This module samples the system tables for `\top`, and computes the rates between two samples.
 
-Statements that read system tables, including its own, are excluded. `drawing.py` renders the samples, and `screen.py`
+Statements that read system tables, including its own, are excluded. `layout.py` renders the samples, and `screen.py`
 schedules them.
 """
 

@@ -22,16 +22,16 @@ from duckraft.engine.errors import Error
 from duckraft.engine.threads import start_thread
 from duckraft.engine.types import Row
 
-from .drawing import draw
+from .layout import draw
 from .sample import Sample, take
 
 if TYPE_CHECKING:
     from duckraft.engine.session import Session
     from duckraft.proxy.client import RemoteSession
 
-_LOOK_S = 0.1
+_POLL_S = 0.1
 """New samples and window sizes are polled at this interval."""
-_ENDING = {b"q", b"Q", b"\x1b", b""}
+_QUIT_KEYS = {b"q", b"Q", b"\x1b", b""}
 _LONGEST_KEY_BYTES = 16
 
 
@@ -55,7 +55,7 @@ class Sampler:
         while self._thread.is_alive():
             with suppress(Error):
                 self._session.cancel()
-            self._thread.join(_LOOK_S)
+            self._thread.join(_POLL_S)
         self._session.close()
 
     def _run(self) -> None:
@@ -95,13 +95,13 @@ def show(open_session: Callable[[], Session | RemoteSession], every_s: float) ->
 
 def _is_ended() -> bool:
     """Wait briefly for a key, and return whether it was a quit key or the end of input."""
-    if not select.select([sys.stdin], [], [], _LOOK_S)[0]:
+    if not select.select([sys.stdin], [], [], _POLL_S)[0]:
         return False
     key = os.read(sys.stdin.fileno(), 1)
     if key == b"\x1b" and select.select([sys.stdin], [], [], 0)[0]:
         os.read(sys.stdin.fileno(), _LONGEST_KEY_BYTES)  # Discard an escape sequence, such as an arrow key.
         return False
-    return key in _ENDING
+    return key in _QUIT_KEYS
 
 
 @contextmanager

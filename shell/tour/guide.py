@@ -13,18 +13,18 @@ from duckraft.engine.lazy import dataclass
 from duckraft.engine.retry import until
 from duckraft.engine.types import Column, Row
 
-from ..running import run_cancellable
+from ..runtime import run_cancellable
 from .chapters import Chapter, ClusterCommand, Stop
 from .page import Page
 
 if TYPE_CHECKING:
     from duckraft.proxy.client.session import RemoteSession
 
-    from .stage import Stage
+    from .tour_cluster import TourCluster
 
 SHOWN_ROWS = 8
 _UNTIL_S = 30.0
-_LOOK_S = 0.1
+_POLL_S = 0.1
 _WAITING = "SELECT count(*) FROM duckraft.all_locks WHERE NOT granted"
 
 
@@ -41,7 +41,7 @@ class Answer:
 class Guide:
     """A `Guide` runs chapters on the cluster of `stage` and prints them to `page`."""
 
-    def __init__(self, stage: Stage, page: Page) -> None:
+    def __init__(self, stage: TourCluster, page: Page) -> None:
         self._stage = stage
         self._page = page
         self._waiting: dict[str, Future[Answer]] = {}
@@ -60,19 +60,19 @@ class Guide:
                     else:
                         self._show_statement(stop, threads)
             finally:
-                self._stage.dismiss()  # This fails any statement that still waits, so the threads end.
+                self._stage.close_user_sessions()  # This fails any statement that still waits, so the threads end.
 
     def _show_statement(self, stop: Stop, threads: ThreadPoolExecutor) -> None:
         if stop.why:
             self._page.why(stop.why)
         if (waiting := self._waiting.pop(stop.who, None)) is not None:
-            self._tell(waiting.result(), f"{stop.who}: ")
+            self._print_result(waiting.result(), f"{stop.who}: ")
         self._page.statement(stop.sql, stop.who)
         session = self._stage.session(stop.who)
         if stop.waits:
             before = self._count_waiting()
             self._waiting[stop.who] = threads.submit(self._answer, session, stop)
-            until(lambda: self._count_waiting() != before, _UNTIL_S, _LOOK_S)
+            until(lambda: self._count_waiting() != before, _UNTIL_S, _POLL_S)
             self._page.outcome("waiting")
         else:
             run_cancellable(partial(self._run, session, stop), session.cancel)
@@ -85,7 +85,7 @@ class Guide:
             plan = session.execute(f"EXPLAIN {stop.sql}").fetchall()
             self._page.plan("\n".join(str(line) for (line,) in plan))
         try:
-            self._tell(self._answer(session, stop))
+            self._print_result(self._answer(session, stop))
         except Error as error:
             if error.sqlstate != stop.fails:
                 raise
@@ -100,9 +100,9 @@ class Guide:
             duration_s = time.monotonic() - started_s
             if any(stop.until in str(row) for row in rows) or not stop.until or duration_s > _UNTIL_S:
                 return Answer(result.columns, rows, result.tag, duration_s)
-            time.sleep(_LOOK_S)
+            time.sleep(_POLL_S)
 
-    def _tell(self, answer: Answer, whose: str = "") -> None:
+    def _print_result(self, answer: Answer, whose: str = "") -> None:
         count, tag = len(answer.rows), answer.tag
         if answer.columns:
             self._page.rows(answer.columns, answer.rows[:SHOWN_ROWS], more=count > SHOWN_ROWS)

@@ -10,7 +10,7 @@ from typing import Protocol
 from duckraft.engine.types import Column, Row
 
 from ..formats import FORMATS, Screen, Style
-from ..formats.reading import batch_of_values
+from ..formats.batch_reader import batch_of_values
 from ..messages import wants_colour
 
 PLAIN_WIDTH_CHARS = 100

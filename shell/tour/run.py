@@ -23,7 +23,7 @@ from .guide import Guide
 from .page import page_for_standard_output
 
 if TYPE_CHECKING:
-    from .stage import Stage
+    from .tour_cluster import TourCluster
 
 
 def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int] = ()) -> int:
@@ -34,7 +34,7 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
     """
     if path is not None and path.exists() and any(path.iterdir()):
         return _refuse(f"{path} is not empty: the tour needs a new or empty directory for its cluster")
-    from .stage import Stage
+    from .tour_cluster import TourCluster
 
     with tempfile.TemporaryDirectory(prefix="duckraft-tour-") as scratch_name:
         scratch = Path(scratch_name)
@@ -43,16 +43,16 @@ def run_tour(shards: int, path: Path | None, pause: bool, chosen: Collection[int
         except FlightsMissingError as error:
             return _refuse(str(error))
         try:
-            with Stage(path or scratch / "cluster", keeps=path is not None) as stage:
-                _show(stage, files, shards, chosen, pause and _someone_is_there())
+            with TourCluster(path or scratch / "cluster", keeps=path is not None) as stage:
+                _show(stage, files, shards, chosen, pause and _is_interactive())
         except Error as error:
             print(coloured(describe(error), sys.stderr), file=sys.stderr)
             return exit_codes.SQL_ERROR
-    page_for_standard_output().why(_farewell(path))
-    return exit_codes.FINE
+    page_for_standard_output().why(_closing_message(path))
+    return exit_codes.SUCCESS
 
 
-def _show(stage: Stage, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool) -> None:
+def _show(stage: TourCluster, files: FlightFiles, shards: int, chosen: Collection[int], pause: bool) -> None:
     """Show the chosen chapters, first doing any setup that skipped chapters would do. Raises errors.Error."""
     page = page_for_standard_output()
     page.title("A tour of duckraft, using a three-node cluster and the flights that left New York in 2013.")
@@ -74,7 +74,7 @@ def _show(stage: Stage, files: FlightFiles, shards: int, chosen: Collection[int]
         done.add(number)
 
 
-def _farewell(path: Path | None) -> str:
+def _closing_message(path: Path | None) -> str:
     if path is not None:
         folder = shlex.quote(str(path))
         return (
@@ -89,5 +89,5 @@ def _refuse(message: str) -> int:
     return exit_codes.USAGE
 
 
-def _someone_is_there() -> bool:
+def _is_interactive() -> bool:
     return sys.stdin.isatty() and sys.stdout.isatty()

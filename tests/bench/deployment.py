@@ -27,7 +27,7 @@ from tests.cluster.groups import places
 from tests.cluster.processes import PATIENCE_S, Cluster, Place, node
 
 from .grouped import FAILURE_TIMEOUT, wait_for_groups
-from .serving import served
+from .server_process import served
 from .workload import Workload
 
 COORDINATOR = "n1"

@@ -14,7 +14,7 @@ import duckdb
 import duckraft
 
 from .measure import take_turns
-from .serving import served
+from .server_process import served
 
 MOST_RATIO = 1.3
 """Of the embedded database to DuckDB, on the way to pandas."""

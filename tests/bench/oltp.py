@@ -27,7 +27,7 @@ from tests.proxy import postgresql
 from .grouped import FAILURE_TIMEOUT, wait_for_groups
 from .measure import take_turns
 from .pgbench import MISSING, pgbench, rate_of
-from .serving import served
+from .server_process import served
 
 CLIENTS = "8"
 DEPLOYMENTS = ("server", "replicas", "groups")

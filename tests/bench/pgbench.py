@@ -20,7 +20,7 @@ import click
 
 from tests.proxy import postgresql
 
-from .serving import served
+from .server_process import served
 
 MODES = ("simple", "extended", "prepared")
 """How pgbench sends a statement: as text, with parameters, or prepared once."""

@@ -10,7 +10,7 @@ import click
 
 from duckraft.engine.database import Database
 from duckraft.engine.executor.queries.planner_environment import SessionEnvironment
-from duckraft.engine.executor.queries.queries import plan_anew
+from duckraft.engine.executor.queries.queries import plan_uncached
 from duckraft.engine.planner.distributed.environment import Exchanges
 from duckraft.engine.planner.distributed.operators import UnsupportedError
 from duckraft.engine.planner.distributed.planner import plan_bound
@@ -57,7 +57,7 @@ def planners_command(shards):
         for name, query in QUERIES.items():
             arguments = session.context, query.sql, query.parameters
             try:
-                pairs.append([_best_ms(partial(plan, *arguments)) for plan in (plan_anew, _plan_bound)])
+                pairs.append([_best_ms(partial(plan, *arguments)) for plan in (plan_uncached, _plan_bound)])
             except UnsupportedError as error:
                 click.echo(f"{name} has no bound plan: {error}")
     syntax_ms, bound_ms = map(statistics.median, zip(*pairs, strict=True))

@@ -12,7 +12,7 @@ from uuid import UUID, uuid4
 
 import click
 
-from .serving import served
+from .server_process import served
 
 _KEY = UUID("6f1c2a9e-8d3b-4c57-9a10-5e7b3d2f4c68")
 _DOCUMENT = {"a": {"b": [1, 2]}, "name": "Zoë", "price": 9.5, "tags": ["x", "y"]}

@@ -18,7 +18,7 @@ from duckraft.engine.database import Database
 from tests.clients.quack_client import RealDuckDB
 
 from .measure import take_turns
-from .serving import served
+from .server_process import served
 
 _COLUMNS = "(id BIGINT, amount DOUBLE, name VARCHAR)"
 _ROWS = "SELECT i AS id, i * 1.25::DOUBLE AS amount, 'value ' || i AS name FROM range({}) AS numbers(i)"

@@ -24,7 +24,7 @@ from tests.clients.tools.place import DIALECT, Place
 from tests.proxy import postgresql
 
 from .pgbench import MISSING
-from .serving import served
+from .server_process import served
 
 
 def run(names: Sequence[str], shards: int, runs: int) -> None:

@@ -26,7 +26,7 @@ from tests.proxy import postgresql
 from . import accounts
 from .measure import take_turns
 from .pgbench import pgbench, rate_of
-from .serving import Served, served
+from .server_process import Served, served
 from .sessions import all_at_once
 
 _SHARDS = 4

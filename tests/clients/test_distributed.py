@@ -22,7 +22,7 @@ from tests.clients.test_django_project import test_a_project_migrates_and_works
 from tests.clients.test_prisma import test_migrations_and_client
 from tests.clients.test_sqlalchemy import test_reflection_and_objects
 from tests.configurations.groups import linked_groups
-from tests.proxy.serving import ANY_PORT, serving
+from tests.proxy.server_thread import ANY_PORT, serving
 
 __all__ = [
     "test_a_project_migrates_and_works",

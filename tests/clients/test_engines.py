@@ -13,7 +13,7 @@ BEFORE = """
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 ROWS = "SELECT range AS id, range / 4 AS total FROM range(50000)"
 if ENGINE != "PyTorch":  # Its tensors have numbers only.

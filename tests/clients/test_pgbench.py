@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.clients.programs import DATABASE, USER, Server, environment, program
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 ACCOUNTS = 1000
 

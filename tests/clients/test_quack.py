@@ -16,7 +16,7 @@ from tests.clients.programs import environment
 from tests.clients.quack_client import RealDuckDB, RefusedError, python
 from tests.proxy.certificates import make_certificate
 from tests.proxy.quack.kinds_of_tables import make_tables
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 from tests.test_docs import page_named
 
 _ADBC = """

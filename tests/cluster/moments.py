@@ -26,7 +26,7 @@ import duckdb
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.storage.archive.timeline import moment, shown
+from duckraft.engine.storage.archive.timeline import format_time, to_datetime
 from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.types import Parameters, Row, quote_string
 from tests.engine.consensus.coordination.patience import until
@@ -194,10 +194,10 @@ def run(folder: Path, settings: Settings, tell: Tell) -> list[str]:
     copy, rng = folder / "restored", random.Random(settings.seed)
 
     def check(time_us: int | None) -> int:
-        to = None if time_us is None else moment(time_us)
+        to = None if time_us is None else to_datetime(time_us)
         done = duckraft.restore(folder / "archive", copy, to=to, threads=1)
         time_us = time_us or done.time_us
-        wrong.extend(f"{shown(time_us)}: {line}" for line in transfers.wrong_in(copy, time_us))
+        wrong.extend(f"{format_time(time_us)}: {line}" for line in transfers.wrong_in(copy, time_us))
         shutil.rmtree(copy)
         return time_us
 

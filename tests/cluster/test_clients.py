@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.isolation.clients import transaction
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 from .clients import LOST, Remote, Roaming
 from .links import CLIENT, Links

@@ -17,7 +17,7 @@ from duckraft.engine.consensus.coordination.groups import Group, node_of_member
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.proxy.client import connect_remote
-from duckraft.proxy.node.groups.guest import Guest
+from duckraft.proxy.node.groups.group_client import Guest
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 
 from .processes import PATIENCE_S, Cluster, Node

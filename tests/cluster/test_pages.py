@@ -6,7 +6,7 @@ from pathlib import Path
 
 from playwright.sync_api import expect
 
-from tests.browsing import browsing
+from tests.browser import browsing
 
 from .pages import Pages
 from .processes import PATIENCE_S, Cluster

@@ -9,7 +9,7 @@ from contextlib import ExitStack, suppress
 import pytest
 
 import duckraft
-from tests.engine.cdc.stream.following import brief, run, told
+from tests.engine.cdc.stream.consumer import brief, run, told
 
 from .moments import with_files
 from .operations import operated

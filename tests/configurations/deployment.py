@@ -25,7 +25,7 @@ from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.engine.executor.support import until
 from tests.engine.gateway.support import contents, tables_on_shards
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 from .groups import linked_groups, with_groups
 
@@ -135,7 +135,7 @@ def _restart_round_robin(database: Database) -> None:
     """Its counters outlive tables, and decide which group and which shard get the rows of a table without a key."""
     database.gateway.shared(RoundRobin).turns = itertools.count()
     for one in with_groups(database):
-        one.gateway.shared(round_robin.Turns)._dealt.clear()
+        one.gateway.shared(round_robin.RoundRobin)._counts.clear()
 
 
 def _drop_all(session: Session) -> None:
@@ -163,7 +163,7 @@ def _schema(database: Database) -> tuple[object, ...]:
 
 def _has_leftovers(database: Database) -> bool:
     """Whether DuckDB has a view or a table that the empty catalog does not know, as a faulty statement may leave."""
-    with database.gateway.asking(about_rows=False) as connection:
+    with database.gateway.internal_connection(about_rows=False) as connection:
         views = duck.rows(
             connection,
             "SELECT 1 FROM system.main.duckdb_views()"
@@ -197,7 +197,7 @@ class _Snapshot:
     def _sequence_values(self) -> list[Row]:
         if not self._database.catalog.sequences:
             return []
-        with self._database.gateway.asking(about_rows=False) as connection:
+        with self._database.gateway.internal_connection(about_rows=False) as connection:
             return duck.rows(
                 connection, "SELECT last_value FROM system.main.duckdb_sequences() ORDER BY sequence_oid"
             )

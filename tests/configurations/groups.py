@@ -18,11 +18,11 @@ from duckraft.engine.gateway.services.groups import GroupState
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.clauses import CreateTable
 from duckraft.proxy.lines.connection import LinesConnection
-from duckraft.proxy.node.groups.settling import Settling
+from duckraft.proxy.node.groups.recovery import GroupRecovery
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from tests.proxy.node.links.nodes import ANY_PORT, CREDENTIALS, identity
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 _COORDINATOR = 1
 _SILENCE_S = 120.0
@@ -78,7 +78,7 @@ def linked_groups(home: Database, databases: dict[str, Database]) -> Iterator[No
         for number, address in places.values():
             coordinator.learn(number, address)
         home.gateway.groups = LinkedGroups(databases, NodeSessions(coordinator), places)
-        stack.enter_context(closing(Settling(home)))
+        stack.enter_context(closing(GroupRecovery(home)))
         yield
 
 

@@ -19,9 +19,9 @@ import click
 
 from .corpus import load_plain, load_sharded, statements, themes
 from .harness import ask_plain, connect_plain
-from .hunting import STATEMENTS_PER_SCHEMA, Tally, hunt
 from .layouts import LAYOUTS, SHARD_COUNTS
-from .stepping import comparing
+from .multi_statement import comparison
+from .search import STATEMENTS_PER_SCHEMA, Tally, hunt
 
 
 @click.command()
@@ -45,7 +45,7 @@ from .stepping import comparing
 )
 @click.option(
     "--scripts",
-    type=click.Choice(["all", *comparing.THEMES]),
+    type=click.Choice(["all", *comparison.THEMES]),
     help="Hunt with scripts of this theme, and compare all rows and definitions after each step.",
 )
 def main(
@@ -64,7 +64,7 @@ def main(
         raise SystemExit(1 if wrong else 0)
     run = partial(hunt, statements=count, in_transaction=in_transaction)
     if scripts is not None:
-        run = partial(comparing.hunt, themes=tuple(comparing.THEMES) if scripts == "all" else (scripts,))
+        run = partial(comparison.hunt, themes=tuple(comparison.THEMES) if scripts == "all" else (scripts,))
     tally = run_seeds(seconds, seed, workers, run)
     click.echo(str(tally))
     raise SystemExit(1 if tally.wrong or tally.undefined else 0)

@@ -9,8 +9,8 @@ import pytest
 from .generator.schema import make_schema
 from .generator.statements import statement, statements
 from .harness import Statement
-from .hunting import Tally, Tried, hunt
-from .shrinking import shrink
+from .search import Tally, Tried, hunt
+from .shrinker import shrink
 
 SEEDS = range(3, 9)
 SEEDS_IN_TRANSACTION = range(3, 6)

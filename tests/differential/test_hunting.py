@@ -7,8 +7,8 @@ from contextlib import closing
 import pytest
 
 from .harness import Answer, Failure, Statement
-from .hunting import Round, hunt, is_ordered
 from .layouts import LAYOUTS
+from .search import Round, hunt, is_ordered
 
 pytestmark = pytest.mark.slow
 

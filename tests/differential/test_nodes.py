@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.engine.replication.helping import Helping
+from tests.engine.replication.helper_nodes import Helping
 from tests.engine.replication.in_process import Members
 
 from .corpus import load_plain, load_sharded, statements, themes

@@ -8,8 +8,8 @@ import pytest
 
 from duckraft.engine.executor.dml import events
 
-from .stepping.comparing import THEMES, Pair, hunt, shrink
-from .stepping.references import Step
+from .multi_statement.comparison import THEMES, Pair, hunt, shrink
+from .multi_statement.references import Step
 
 
 @pytest.mark.slow

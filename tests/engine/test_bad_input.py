@@ -6,7 +6,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.errors import Error
-from duckraft.engine.parser.nesting import MAX_PARENTHESES
+from duckraft.engine.parser.nesting_limits import MAX_PARENTHESES
 from duckraft.engine.session import Session
 
 TABLES = (

@@ -19,7 +19,7 @@ import duckraft
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.slow
 

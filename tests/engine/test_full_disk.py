@@ -143,8 +143,8 @@ with reopened() as database:
     "a checkpoint that DuckDB cannot finish": """
 session.execute("INSERT INTO t SELECT range * 1000, range FROM range(1, 20000)")
 fill()
-from duckraft.engine.transactions.local_wal import LocalPart
-LocalPart.prepare_checkpoint = lambda self: None
+from duckraft.engine.transactions.local_wal import LocalShardLog
+LocalShardLog.prepare_checkpoint = lambda self: None
 import logging
 logging.disable(logging.WARNING)
 error = refused("CHECKPOINT")

@@ -101,7 +101,7 @@ def test_what_is_decided_goes_through_and_the_next_step_stops() -> None:
         assert interrupts.count == 0
         interruption.check()
         with pytest.raises(QueryCanceledError):
-            interruption.go_on()
+            interruption.allow_cancel()
 
 
 def test_nothing_is_decided_once_a_cancel_came() -> None:
@@ -114,13 +114,13 @@ def test_nothing_is_decided_once_a_cancel_came() -> None:
 def test_cleaning_up_is_not_disturbed() -> None:
     interrupts = _Interrupts()
     with _busy(interrupts) as running:
-        with interruption.undisturbed():
+        with interruption.uninterruptible():
             running.cancel()
             interruption.check()
             assert interrupts.count == 0
         with pytest.raises(QueryCanceledError):
             interruption.check()
-        with interruption.undisturbed():
+        with interruption.uninterruptible():
             interruption.check()
 
 
@@ -156,33 +156,33 @@ def test_waiting_for_a_lock_ends_with_the_statement() -> None:
 def test_outside_a_statement_there_is_nothing_to_stop() -> None:
     interruption.check()
     interruption.decide()
-    interruption.go_on()
+    interruption.allow_cancel()
     assert interruption.notice() is None
-    with interruption.undisturbed():
+    with interruption.uninterruptible():
         interruption.check()
 
 
 def test_what_waits_is_woken_when_its_statement_must_stop() -> None:
     woken, later = threading.Event(), threading.Event()
     with _busy(lambda: None) as running:
-        with interruption.woken_by_stop(later.set):
+        with interruption.wake_on_cancel(later.set):
             pass
-        with interruption.woken_by_stop(woken.set):
+        with interruption.wake_on_cancel(woken.set):
             threading.Thread(target=running.cancel).start()
             assert woken.wait(_SOON_S)
-        with pytest.raises(QueryCanceledError), interruption.woken_by_stop(woken.set):
+        with pytest.raises(QueryCanceledError), interruption.wake_on_cancel(woken.set):
             pytest.fail("it must stop already")
     assert not later.is_set()
 
 
 def test_what_waits_is_woken_when_time_is_up() -> None:
     woken = threading.Event()
-    with _busy(lambda: None, timeout_s=0.01), interruption.woken_by_stop(woken.set):
+    with _busy(lambda: None, timeout_s=0.01), interruption.wake_on_cancel(woken.set):
         assert woken.wait(_SOON_S)
 
 
 def test_what_waits_for_no_statement_is_not_woken() -> None:
-    with interruption.woken_by_stop(lambda: pytest.fail("nobody has asked for it")):
+    with interruption.wake_on_cancel(lambda: pytest.fail("nobody has asked for it")):
         interruption.check()
 
 
@@ -192,7 +192,7 @@ def test_its_end_is_told_once_with_the_time_that_was_worked_on_it() -> None:
     running.on_end = lambda *times_s: told.append(times_s)
     before = time.monotonic()
     running.enter()
-    with running.woken_by_stop(lambda: None):
+    with running.wake_on_cancel(lambda: None):
         time.sleep(0.01)
     running.leave()
     most_s = time.monotonic() - before

@@ -22,7 +22,7 @@ from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings
 from tests.engine.two_nodes import two_nodes
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 TELLING = Notice("it is late", "01000", hint="Go home.", severity="WARNING")
 

@@ -181,7 +181,7 @@ def test_an_index_of_a_shadow_is_none_of_the_user(session: Session) -> None:
 def test_operators_see_the_placements(database: Database, session: Session) -> None:
     shown = "SELECT shard, database_shard, rows FROM duckraft.shards WHERE table_name = 'c' ORDER BY shard"
     assert session.execute(shown).fetchall() == [(0, 2, 20), (1, 6, 20)]
-    with checksums.Moment(database.gateway) as moment:
+    with checksums.ChecksumSnapshot(database.gateway) as moment:
         found = {part.shard: one.rows for part, one in moment.checksums().items() if part.table == "c"}
     assert found == {2: 20, 6: 20}
 

@@ -20,7 +20,7 @@ from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
 from duckraft.engine.database import Database
 from duckraft.engine.restore import list_backups, restore
 from duckraft.engine.storage.archive.changes import Changes, Commit
-from duckraft.engine.storage.archive.timeline import moment
+from duckraft.engine.storage.archive.timeline import to_datetime
 from duckraft.engine.storage.log_clock import now_us
 from duckraft.engine.transactions.distributed.names import name_for
 
@@ -90,7 +90,7 @@ def test_what_is_prepared_over_groups_ends_as_its_decider_says(played: Played, t
     decided_us = played.run("e", "BEGIN", "INSERT INTO t VALUES (1)", decision, "COMMIT")
     played.flush()
     for time_us, rows in ((prepared_us, 0), (decided_us, 1)):
-        done = restore(played.archive, tmp_path / str(time_us), to=moment(time_us), threads=1)
+        done = restore(played.archive, tmp_path / str(time_us), to=to_datetime(time_us), threads=1)
         assert (done.groups, rows_in(done.path)) == (("East", "west"), [(rows, 1), (rows, 0), (rows, 0)])
 
 
@@ -101,7 +101,8 @@ def test_what_a_user_has_prepared_over_groups_stays_prepared(played: Played, tmp
         time_us = played.run(id_, "BEGIN", "INSERT INTO t VALUES (1)", f"PREPARE TRANSACTION '{name}'")
     played.flush()
     assert (
-        rows_in(restore(played.archive, tmp_path / "new", to=moment(time_us), threads=1).path) == [(0, 1)] * 3
+        rows_in(restore(played.archive, tmp_path / "new", to=to_datetime(time_us), threads=1).path)
+        == [(0, 1)] * 3
     )
 
 

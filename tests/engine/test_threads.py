@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.interruption import Running, watchdog
-from duckraft.engine.threads import meanwhile, start_thread
+from duckraft.engine.threads import run_in_background, start_thread
 
 
 def refuse_thread(_: threading.Thread) -> None:
@@ -31,19 +31,19 @@ def test_a_thread_that_cannot_be_had_is_an_error() -> None:
 
 
 def test_work_that_is_done_meanwhile_gives_its_value_or_its_error() -> None:
-    assert meanwhile(lambda: threading.current_thread().name, "other")() == "other"
-    failing = meanwhile(lambda: 1 / 0, "other")
+    assert run_in_background(lambda: threading.current_thread().name, "other")() == "other"
+    failing = run_in_background(lambda: 1 / 0, "other")
     with pytest.raises(ZeroDivisionError):
         failing()
 
 
 @pytest.mark.usefixtures("_no_threads")
 def test_without_a_thread_it_is_done_when_it_is_asked_for() -> None:
-    assert meanwhile(threading.current_thread, "other")() is threading.current_thread()
+    assert run_in_background(threading.current_thread, "other")() is threading.current_thread()
 
 
 def test_time_limits_hold_again_once_there_are_threads(monkeypatch: pytest.MonkeyPatch) -> None:
-    watchdog.begin_anew()
+    watchdog.reset()
     with monkeypatch.context() as patched:
         patched.setattr(threading.Thread, "start", refuse_thread)
         with pytest.raises(OperationalError):

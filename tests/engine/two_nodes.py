@@ -24,7 +24,7 @@ from duckraft.engine.gateway.services.cluster import Cluster, PrimarySession
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.consistency import Consistency
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.types import Parameters, quote_identifier, quote_string
 
 
@@ -54,7 +54,7 @@ class AtPrimary:
         if node.hangs is not None and re.search(node.hangs, sql):
             node.released.wait(60)
             self.lose()
-        if self._rows and HANDED_IN in sql:
+        if self._rows and INPUT_ROWS in sql:
             rows = pa.RecordBatchReader.from_batches(self._rows[0].schema, self._rows)
             self._rows = []
             return cast("Session", self._session).execute(sql, parameters, rows, arrow=arrow)

@@ -9,7 +9,7 @@ from pathlib import Path
 import click
 
 from .dialects import DIALECTS
-from .running import run, server_process
+from .runner import run, server_process
 
 
 @click.command()

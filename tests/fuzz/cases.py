@@ -1,7 +1,7 @@
 """Cases of bad input: a good conversation of a client, spoiled, and a way to deliver and to end it.
 
 Promises: a case depends on its protocol, the seed and its number alone, so that one that finds something can be run
-again. Leaves to others: good conversations (`postgres.py`, `lines.py`), running cases against a server (`running.py`).
+again. Leaves to others: good conversations (`postgres.py`, `lines.py`), running cases against a server (`runner.py`).
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ import pytest
 
 from .cases import Dialect, make_case
 from .dialects import DIALECTS
-from .running import run, server_process
+from .runner import run, server_process
 
 each_dialect = pytest.mark.parametrize("dialect", DIALECTS.values(), ids=list(DIALECTS))
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.transactions.lock_manager import Locks
 from duckraft.engine.transactions.locks import Mode
-from duckraft.engine.transactions.waiting import Locks
 
 from . import script
 from .history import Level

@@ -19,7 +19,7 @@ import duckdb
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.py"))
 

@@ -19,7 +19,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.types import quote_string
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.proxy import postgresql
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 from .samples import ARGUMENTS, ENUM, FAMILIES, OTHER_EXPRESSIONS, SAMPLES
 

@@ -16,7 +16,7 @@ from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.server import Address, Server
 from tests.engine.consensus.coordination.patience import until
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 
 class Shouting(Connection[bytes]):
@@ -208,7 +208,7 @@ def test_a_client_that_does_not_read_its_answers_holds_no_stop_up(
 def test_a_client_that_does_not_read_its_answers_can_be_hung_up_on(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("duckraft.proxy.connection._LAST_WORDS_S", 0.05)
+    monkeypatch.setattr("duckraft.proxy.connection._CLOSE_TIMEOUT_S", 0.05)
     with serving(database, Shouting) as running, connect(running.port) as client:
         client.sendall(b"big\n")
         assert client.recv(10)

@@ -17,7 +17,7 @@ from duckraft.proxy.control import Control
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.executor.support import until
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 pytestmark = pytest.mark.slow
 

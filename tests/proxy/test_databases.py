@@ -16,7 +16,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy import databases
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 Client = psycopg.Connection[Any]
 

@@ -13,12 +13,12 @@ pytestmark = pytest.mark.slow
 _WORK = """
 import threading
 from pathlib import Path
-from duckraft.proxy.memory import keep_little_memory
+from duckraft.proxy.memory import limit_malloc_retention
 
 def resident_mb():
     return int(Path("/proc/self/statm").read_text().split()[1]) * 4096 >> 20
 
-keep_little_memory() if {limited} else None
+limit_malloc_retention() if {limited} else None
 together = threading.Barrier(8)
 
 def work():
@@ -51,13 +51,13 @@ def test_threads_that_have_freed_much_keep_little() -> None:
 
 _COLLECTING = """
 import gc, weakref
-from duckraft.proxy.memory import spare_modules
+from duckraft.proxy.memory import freeze_modules
 
 class Cycle:
     def __init__(self):
         self.itself = self
 
-spare_modules()
+freeze_modules()
 gc.collect()
 import pyarrow, sqlglot
 gc.collect()

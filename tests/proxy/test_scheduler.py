@@ -16,7 +16,7 @@ from duckraft.proxy import scheduler
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.configurations.groups import linked_groups, with_groups
 from tests.engine.executor.support import until
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 ADD, GET = "UPDATE t SET v = v + %s WHERE k = %s", "SELECT v FROM t WHERE k = %s"
 KEYS = (1, 101)

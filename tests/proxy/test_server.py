@@ -23,12 +23,12 @@ from duckraft.proxy.connection import Connection
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
-from duckraft.proxy.server import SUPERUSER_PLACES
+from duckraft.proxy.server import SUPERUSER_SLOTS
 from duckraft.proxy.tls import server_context
 from tests.engine.consensus.coordination.patience import until
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import SSL_REQUEST, startup
-from tests.proxy.serving import ANY_PORT, Serving, serving
+from tests.proxy.server_thread import ANY_PORT, Serving, serving
 
 pytestmark = pytest.mark.slow
 
@@ -199,13 +199,13 @@ def test_who_does_not_log_in_keeps_nobody_out(database: Database, said: bytes) -
     with serving(database, PostgresConnection, limits=FULL) as running, ExitStack() as open_ones:
         for client in linger(running, said, 150):
             open_ones.enter_context(client)
-        until(lambda: running.server.listenings[0].accepted == 150)
+        until(lambda: running.server.listener_states[0].accepted == 150)
         first, _ = (open_ones.enter_context(postgres(running)) for _ in range(2))
         assert first.execute("SELECT 1").fetchone() == (1,)
         with pytest.raises(psycopg.OperationalError, match="too many clients already"):
             postgres(running)
         until(lambda: running.server.workers.count - running.server.workers.idle <= 2)  # No thread waits.
-        for _ in range(SUPERUSER_PLACES):
+        for _ in range(SUPERUSER_SLOTS):
             open_ones.enter_context(postgres(running, "ada"))
         with pytest.raises(psycopg.OperationalError, match="too many clients already"):
             postgres(running, "ada")
@@ -226,7 +226,7 @@ def test_nor_by_the_line_protocol(database: Database, said: bytes) -> None:
     with serving(database, LinesConnection, limits=FULL) as running, ExitStack() as open_ones:
         for client in linger(running, said, 150):
             open_ones.enter_context(client)
-        until(lambda: running.server.listenings[0].accepted == 150)
+        until(lambda: running.server.listener_states[0].accepted == 150)
         url = f"duckraft://bob:b@127.0.0.1:{running.port}?sslmode=disable"
         for _ in range(2):
             remote = open_ones.enter_context(connect_remote(url))

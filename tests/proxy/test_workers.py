@@ -11,7 +11,7 @@ from functools import partial
 
 import pytest
 
-from duckraft.proxy.workers import CROWD, CROWD_SWITCH_S, Workers
+from duckraft.proxy.workers import BUSY_SWITCH_INTERVAL_S, BUSY_THRESHOLD, Workers
 from tests.engine.consensus.coordination.patience import until
 from tests.engine.test_threads import refuse_thread
 
@@ -76,9 +76,9 @@ def test_work_that_waits_is_started_as_soon_as_there_is_a_thread(monkeypatch: py
 def test_the_switch_interval_is_longer_only_while_many_workers_are_busy() -> None:
     usual_s, done = sys.getswitchinterval(), threading.Event()
     with closing(Workers()) as workers:
-        for _ in range(CROWD + 1):
+        for _ in range(BUSY_THRESHOLD + 1):
             workers.start(partial(done.wait, 60))
         crowded_s = sys.getswitchinterval()
         done.set()
         until(lambda: sys.getswitchinterval() == pytest.approx(usual_s, abs=1e-5))
-    assert crowded_s == pytest.approx(CROWD_SWITCH_S)
+    assert crowded_s == pytest.approx(BUSY_SWITCH_INTERVAL_S)

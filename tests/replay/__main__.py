@@ -6,7 +6,7 @@ import time
 
 import click
 
-from .hunting import Tally, hunt
+from .search import Tally, hunt
 
 
 @click.command()

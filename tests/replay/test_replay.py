@@ -9,8 +9,8 @@ import pytest
 
 from duckraft.engine.database import Database
 
-from . import hunting
-from .hunting import Tally, hunt
+from . import search
+from .search import Tally, hunt
 
 
 @pytest.mark.slow
@@ -28,11 +28,11 @@ def test_a_change_that_the_log_does_not_tell_is_found(tmp_path: Path) -> None:
     database = Database.open(path, shards=2)
     database.session().execute("CREATE TABLE t (k INTEGER) SHARD BY HASH (k)").close()
     database.session().execute("INSERT INTO t SELECT range FROM range(100)").close()
-    assert hunting.difference(database, path, tmp_path / "copy", Tally()) is None
+    assert search.difference(database, path, tmp_path / "copy", Tally()) is None
     database.gateway.instance.execute(
         "DELETE FROM duckraft_s1.main.t WHERE k = (SELECT min(k) FROM duckraft_s1.main.t)"
     )
-    found = hunting.difference(database, path, tmp_path / "copy", Tally())
+    found = search.difference(database, path, tmp_path / "copy", Tally())
     assert found is not None
     assert found.startswith("main.t on shard 1:")
     database.close()
@@ -63,4 +63,4 @@ def test_a_column_that_is_filled_by_chance_has_the_same_values_in_a_copy(
             f"ALTER TABLE bare {alteration}",
         ):
             session.execute(sql).close()
-        assert hunting.difference(database, path, tmp_path / "copy", Tally()) is None
+        assert search.difference(database, path, tmp_path / "copy", Tally()) is None

@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 
 import psycopg
 
+from tests.privileges.world import PASSWORD
 from tests.proxy.postgresql import private_server
-from tests.rights.world import PASSWORD
 
 from .generator import SETUP, SHARD_KEYS, TABLES, Generator
 

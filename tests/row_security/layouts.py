@@ -15,8 +15,8 @@ from duckraft.proxy.quack.connection import QuackConnection
 from tests.bench.grouped import FAILURE_TIMEOUT, wait_for_groups
 from tests.cluster.processes import Cluster, node
 from tests.configurations.deployment import Configuration, Deployment
-from tests.proxy.serving import serving
-from tests.rights.world import PASSWORD
+from tests.privileges.world import PASSWORD
+from tests.proxy.server_thread import serving
 
 LAYOUTS = ("server", "groups", "replica", "cluster")
 """The first two run in this process. In the others, clients use a node that is not the primary."""

@@ -11,10 +11,10 @@ import re
 from contextlib import ExitStack, contextmanager
 
 import duckraft
-from duckraft.engine.admin.commands.show import RIGHTS
+from duckraft.engine.admin.commands.show import REQUIRED_PRIVILEGES
+from tests.privileges.protocols import Answer, by_lines, by_postgres
+from tests.privileges.world import PASSWORD
 from tests.proxy.quack.client import Client, RefusedError
-from tests.rights.roads import Answer, by_lines, by_postgres
-from tests.rights.world import PASSWORD
 
 from .comparison import Report
 
@@ -243,7 +243,7 @@ def _script(pick, way):
         "k": pick(range(12)),
         "t": pick(list(_TABLES)),
         "r": pick(_RELATIONS),
-        "listed": pick(sorted(RIGHTS)),
+        "listed": pick(sorted(REQUIRED_PRIVILEGES)),
     }
     values |= {name: pick(_TRAPS).format(a=alias, **values) for name, alias in (("x", "x."), ("bare", ""))}
     return pick(_WAYS[way]).format(q=pick(_QUERIES).format(**values), **values)

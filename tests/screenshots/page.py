@@ -11,7 +11,7 @@ from pathlib import Path
 
 from duckraft.engine.errors import Error
 from duckraft.proxy.client import connect_remote
-from tests.browsing import browsing
+from tests.browser import browsing
 from tests.cluster.pages import Pages
 from tests.cluster.processes import PATIENCE_S, Cluster, Node
 

@@ -123,7 +123,7 @@ def test_a_directory_called_tour_is_reached_by_its_path(
     capsys: Capture, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    assert cli.run(["./tour", "-c", "select 1"]) == exit_codes.FINE
+    assert cli.run(["./tour", "-c", "select 1"]) == exit_codes.SUCCESS
     assert (tmp_path / "tour").is_dir()
 
 

@@ -11,7 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.shell.live_view import Bar, LiveView, Step, bars_of, draw, summary
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 from .terminal import CTRL_C, ENTER, Terminal
 
@@ -85,7 +85,7 @@ def test_a_load_is_watched_and_cancelled_in_a_terminal(tmp_path: Path) -> None:
 
 def test_the_statement_of_a_server_is_found_among_those_of_others(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("duckraft.shell.live_view.AFTER_S", 0.0)
-    monkeypatch.setattr("duckraft.shell.live_view._PATIENCE_S", 60.0)
+    monkeypatch.setattr("duckraft.shell.live_view._FINAL_POLL_TIMEOUT_S", 60.0)
     with (
         Database.open(shards=2) as database,
         serving(database, LinesConnection) as running,

@@ -56,7 +56,7 @@ def test_it_restores_to_a_time_or_a_transaction(story: Story, tmp_path: Path, ca
         ("with", ("--to", story.mistake), [2]),
         ("with out", ("--before", story.mistake), [1, 2]),
     ):
-        assert cli.run(["restore", story.archive, str(tmp_path / name), *options]) == exit_codes.FINE
+        assert cli.run(["restore", story.archive, str(tmp_path / name), *options]) == exit_codes.SUCCESS
         assert ids_in(tmp_path / name) == wanted
     said = capsys.readouterr().out
     assert f"as of {story.then.isoformat(' ', 'microseconds')}" in said
@@ -65,7 +65,7 @@ def test_it_restores_to_a_time_or_a_transaction(story: Story, tmp_path: Path, ca
 
 
 def test_the_moments_that_it_lists_can_be_restored(story: Story, tmp_path: Path, capsys: Capture) -> None:
-    assert cli.run(["restore", story.archive, "--list"]) == exit_codes.FINE
+    assert cli.run(["restore", story.archive, "--list"]) == exit_codes.SUCCESS
     _, line = capsys.readouterr().out.splitlines()
     *_, first, last = line.split("  ")
     for to, wanted in ((first, []), (last, [2, 3])):
@@ -86,7 +86,7 @@ def test_the_moments_that_it_lists_can_be_restored(story: Story, tmp_path: Path,
 def test_what_cannot_be_restored_is_told_and_leaves_nothing(
     story: Story, tmp_path: Path, capsys: Capture, options: tuple[str, ...], told: str
 ) -> None:
-    assert cli.run(["restore", story.archive, str(tmp_path / "new"), *options]) != exit_codes.FINE
+    assert cli.run(["restore", story.archive, str(tmp_path / "new"), *options]) != exit_codes.SUCCESS
     assert (told in capsys.readouterr().err, list(tmp_path.iterdir())) == (True, [])
 
 

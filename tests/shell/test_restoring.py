@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.types import quote_string
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 from tests.shell.support import run_process
 
 pytestmark = pytest.mark.slow

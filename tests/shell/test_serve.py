@@ -72,7 +72,7 @@ def test_it_says_where_it_listens_and_stops_in_order() -> None:
         with server.connect() as client:
             assert client.execute("SELECT 42").fetchone() == (42,)
         code, errors = server.end()
-        assert code == exit_codes.FINE
+        assert code == exit_codes.SUCCESS
         assert "Traceback" not in errors
 
 
@@ -101,7 +101,7 @@ def test_it_tells_by_http_that_it_is_ready() -> None:
         assert protocol == "http"
         with urlopen(f"http://{address}/readyz", timeout=60) as answer:
             assert answer.read() == b"ready\n"
-        assert server.end()[0] == exit_codes.FINE
+        assert server.end()[0] == exit_codes.SUCCESS
 
 
 def test_what_was_acknowledged_is_there_after_a_kill(tmp_path: Path) -> None:
@@ -112,7 +112,7 @@ def test_what_was_acknowledged_is_there_after_a_kill(tmp_path: Path) -> None:
         server.end(signal.SIGKILL)
     with serve(str(tmp_path / "db")) as server, server.connect() as client:
         assert client.execute("SELECT count(*) FROM t").fetchone() == (20,)
-        assert server.end()[0] == exit_codes.FINE
+        assert server.end()[0] == exit_codes.SUCCESS
 
 
 def test_a_second_signal_does_not_wait_for_transactions(tmp_path: Path) -> None:
@@ -124,7 +124,7 @@ def test_a_second_signal_does_not_wait_for_transactions(tmp_path: Path) -> None:
         server.process.send_signal(signal.SIGINT)
         with pytest.raises(psycopg.OperationalError):
             connect_again_and_again(server)
-        assert server.end(signal.SIGINT)[0] == exit_codes.FINE
+        assert server.end(signal.SIGINT)[0] == exit_codes.SUCCESS
         client.close()
 
 

@@ -14,14 +14,14 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
-from duckraft.shell import reconnecting
+from duckraft.shell import reconnection
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.prompt.loop import greeting
 from duckraft.shell.settings import Settings
 from tests.engine.executor.support import until
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 from tests.shell.support import command_line, environment, run_process
 
 Capture = pytest.CaptureFixture[str]
@@ -167,7 +167,7 @@ def test_the_prompt_connects_again(database: Database, running: Serving, capsys:
 def test_the_prompt_tries_again_with_the_next_statement(
     database: Database, capsys: Capture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reconnecting, "PATIENCE_S", 0.0)
+    monkeypatch.setattr(reconnection, "RECONNECT_TIMEOUT_S", 0.0)
     with serving(database, LinesConnection) as running:
         shell = shell_on(running, interactive=True)
     for _ in range(2):

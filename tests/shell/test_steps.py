@@ -26,12 +26,12 @@ def table() -> Iterator[Database]:
 @pytest.mark.parametrize(
     ("script", "code", "kept"),
     [
-        ("insert into t values (2)", exit_codes.FINE, True),
+        ("insert into t values (2)", exit_codes.SUCCESS, True),
         ("insert into t values (2); select wrong", exit_codes.SQL_ERROR, False),
         ("insert into t values (2); \\nonsense", exit_codes.USAGE, False),
         ("insert into t values (2);\n\\q 5", 5, False),
-        ("insert into t values (2);\n\\q", exit_codes.FINE, True),
-        ("insert into t values (2); commit", exit_codes.FINE, True),
+        ("insert into t values (2);\n\\q", exit_codes.SUCCESS, True),
+        ("insert into t values (2); commit", exit_codes.SUCCESS, True),
     ],
 )
 def test_a_single_transaction_is_kept_or_undone(table: Database, script: str, code: int, kept: bool) -> None:

@@ -10,7 +10,7 @@ from rich.console import Console
 from duckraft.engine.database import Database
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
-from duckraft.shell.top.drawing import draw
+from duckraft.shell.top.layout import draw
 from duckraft.shell.top.sample import Node, Rate, Running, Sample, Wait, rates, shard_rates, take
 
 from .terminal import ENTER, UP, Terminal

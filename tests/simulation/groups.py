@@ -28,21 +28,21 @@ from itertools import pairwise
 from typing import Any
 
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
-from duckraft.engine.transactions.distributed.consistent_snapshot import cut
+from duckraft.engine.transactions.distributed.consistent_snapshot import take_consistent_snapshot
 from duckraft.engine.transactions.distributed.names import others_of, public_name
 from duckraft.engine.transactions.distributed.steps import (
     HOME,
+    AbortIfUndecided,
     Commit,
     End,
-    Hold,
     IsDecided,
-    LetGo,
-    Note,
+    Parallel,
+    PauseCommits,
     Prepare,
-    Refuse,
+    RecordDecision,
+    ResumeCommits,
     RollBack,
     Steps,
-    Together,
     Vote,
 )
 from duckraft.engine.transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
@@ -202,7 +202,10 @@ class Simulation:
         followed = [group for group in groups if self._events.chance(0.3)]
         slow = [group for group in groups if self._events.chance(0.1)]
         yield from _following(
-            self._in_any_order(cut(groups, slow)), followed, found, is_late=self._bug is Bug.REPLICA_LATE
+            self._in_any_order(take_consistent_snapshot(groups, slow)),
+            followed,
+            found,
+            is_late=self._bug is Bug.REPLICA_LATE,
         )
         self.counts["read at replicas"] += bool(found)
         for group in groups:
@@ -213,19 +216,19 @@ class Simulation:
         self.counts["read"] += 1
 
     def _in_any_order(self, steps: Steps[None]) -> Steps[None]:
-        """Let the requests of each `Together` arrive in a random order."""
+        """Let the requests of each `Parallel` arrive in a random order."""
         go_on, early = partial(steps.send, None), {}
         while True:
             try:
                 wanted = go_on()
             except StopIteration:
                 return
-            asks, answers, errors = wanted.asks if isinstance(wanted, Together) else [wanted], {}, []
+            asks, answers, errors = wanted.asks if isinstance(wanted, Parallel) else [wanted], {}, []
             for ask in self._events.rng.sample(asks, len(asks)):
                 try:
                     answers[ask] = early.pop(ask) if ask in early else (yield ask)
-                    if self._bug is Bug.CONFIRMED_EARLY and ask == Hold(ask.group, 0):
-                        early[LetGo(ask.group)] = yield LetGo(ask.group)
+                    if self._bug is Bug.CONFIRMED_EARLY and ask == PauseCommits(ask.group, 0):
+                        early[ResumeCommits(ask.group)] = yield ResumeCommits(ask.group)
                 except Error as error:
                     errors.append(error)
             if errors:
@@ -233,7 +236,7 @@ class Simulation:
             else:
                 go_on = partial(
                     steps.send,
-                    [answers[ask] for ask in asks] if isinstance(wanted, Together) else answers[wanted],
+                    [answers[ask] for ask in asks] if isinstance(wanted, Parallel) else answers[wanted],
                 )
 
     def _settle(self) -> None:
@@ -359,7 +362,7 @@ class Simulation:
                 if asker not in group.deposed or self._bug is not Bug.DEPOSED_VOTES:
                     self._find(group, asker)
                     del group.open[asker]
-            case Note(_, name):
+            case RecordDecision(_, name):
                 if wanted.group == HOME:
                     raise Violation("the database with the catalog is to keep a decision")
                 if self._find(group, asker).note != name:
@@ -389,13 +392,13 @@ class Simulation:
                 return one is not None or self._bug is Bug.OUTCOME_ASSUMED
             case IsDecided(_, name):
                 return group.decisions.get(name, (False, 0.0))[0]
-            case Refuse(_, name):
+            case AbortIfUndecided(_, name):
                 if self._is_noted(group, name, asker) and self._bug is not Bug.REFUSED_BY_WORD:
                     return _WAIT
                 if self._bug is not Bug.REFUSED_BY_WORD:
                     group.decisions.setdefault(name, (False, now_s))
                 return group.decisions.get(name, (False, 0.0))[0]
-            case Hold(_, attempt):
+            case PauseCommits(_, attempt):
                 if not attempt and self._events.chance(0.3):
                     raise LockTimeoutError("the group is busy")
                 # A hold that a commit has overtaken does not come back.
@@ -403,7 +406,7 @@ class Simulation:
                     group.holds[asker] = now_s + HOLD_S if attempt else -math.inf
                 group.open[asker] = Open(shown=tuple(group.shown))
                 return [] if self._bug is Bug.PREPARED_IGNORED else list(group.prepared)
-            case LetGo():
+            case ResumeCommits():
                 if self._bug is Bug.HOLD_BY_CLOCK and group.overtaken.pop(asker, -math.inf) > now_s:
                     return True
                 return group.holds.pop(asker, None) is not None or self._bug is Bug.EXPIRY_UNNOTICED
@@ -497,10 +500,10 @@ def _following(
         except StopIteration:
             return
         try:
-            if is_late and isinstance(wanted, LetGo) and wanted.group in groups:
+            if is_late and isinstance(wanted, ResumeCommits) and wanted.group in groups:
                 found[wanted.group] = yield Follow(wanted.group)
             answer = yield wanted
-            if not is_late and isinstance(wanted, Hold) and wanted.group in groups:
+            if not is_late and isinstance(wanted, PauseCommits) and wanted.group in groups:
                 found[wanted.group] = yield Follow(wanted.group)
         except Error as error:
             go_on = partial(steps.throw, error)

@@ -26,7 +26,7 @@ from duckraft.engine.errors import OperationalError
 from duckraft.engine.executor.dml.point.tables import describe
 from duckraft.engine.gateway.connections import memtable_overlay
 from duckraft.engine.gateway.connections.memtable_overlay import MemtableOverlay
-from duckraft.engine.gateway.shards.snapshot_start import look
+from duckraft.engine.gateway.shards.snapshot_start import start_snapshot
 from duckraft.engine.storage import duck, operations, shard
 from duckraft.engine.storage.row_writes import RowFilter
 from duckraft.engine.transactions.row_cache import RowCache
@@ -61,7 +61,10 @@ class Simulation:
         self._is_flushing = False
 
     def run(self):
-        with Database.open(shards=1, threads=1) as database, database.gateway.asking() as self._shard:
+        with (
+            Database.open(shards=1, threads=1) as database,
+            database.gateway.internal_connection() as self._shard,
+        ):
             database.session().execute("CREATE TABLE t (k INT PRIMARY KEY, a INT, b INT)")
             self._layout = describe(database.gateway, database.catalog.table("main", "t")).layout
             self._gateway = database.gateway
@@ -184,12 +187,12 @@ class Simulation:
         field, value = self._layout.fields[at], self._pick.choice(recent or [(0, 0, 0)])[at]
         self._is_flushing = True
         try:
-            with self._gateway.asking(about_rows=False) as reader:
+            with self._gateway.internal_connection(about_rows=False) as reader:
                 with self._memtable.frozen([RowFilter(self._layout.table, {field: {value}})]) as unflushed:
                     expected = sorted(row for row in self._states[-1].values() if row[at] == value)
                     self._others()
                     self._memtable.write_frozen()
-                    look(reader.execute("BEGIN"), [0])
+                    start_snapshot(reader.execute("BEGIN"), [0])
                 if pin is not None:
                     pin.close()
                 self._is_flushing = False

@@ -15,11 +15,19 @@ from collections.abc import Callable, Generator
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from duckraft.engine.cluster.distributed.connections.step_requests import carry_out
+from duckraft.engine.cluster.distributed.connections.step_requests import drive_blocking
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.storage.log_clock import LogClock
 from duckraft.engine.transactions.distributed import two_phase_commit
-from duckraft.engine.transactions.distributed.steps import HOME, Ask, Commit, End, Note, Prepare, Refuse
+from duckraft.engine.transactions.distributed.steps import (
+    HOME,
+    AbortIfUndecided,
+    Commit,
+    End,
+    Prepare,
+    RecordDecision,
+    StepRequest,
+)
 
 from .events import Violation
 
@@ -52,7 +60,7 @@ class Logged:
 
     time_us: int
     transaction: str
-    ask: Ask | Reserve
+    ask: StepRequest | Reserve
 
 
 class Simulation:
@@ -113,17 +121,17 @@ class Simulation:
         except OperationalError:
             self.counts["failed"] += 1
 
-    def _ask(self, node: str, transaction: str, wanted: Ask | Reserve) -> bool:
+    def _ask(self, node: str, transaction: str, wanted: StepRequest | Reserve) -> bool:
         answer = self._do(node, transaction, wanted)
         if self._bug is not Bug.ANSWERS_TELL_NO_TIME:
-            self._clocks[node].pass_by(self._clocks[wanted.group].last_us)
+            self._clocks[node].advance_to(self._clocks[wanted.group].last_us)
         return answer
 
-    def _do(self, node: str, transaction: str, wanted: Ask | Reserve) -> bool:
+    def _do(self, node: str, transaction: str, wanted: StepRequest | Reserve) -> bool:
         clock, log = self._clocks[wanted.group], self._logs[wanted.group]
         if self._bug is not Bug.REQUESTS_TELL_NO_TIME:
-            clock.pass_by(self._clocks[node].last_us)
-        if not isinstance(wanted, Note):  # That is a part of the commit.
+            clock.advance_to(self._clocks[node].last_us)
+        if not isinstance(wanted, RecordDecision):  # That is a part of the commit.
             log.append(Logged(clock.next_us(), transaction, wanted))
             self._trace(f"{self._now_us} {log[-1]}")
         return _has(log, transaction, Commit)
@@ -144,16 +152,16 @@ class Simulation:
         """Whether a group shows a transaction, once what is prepared there is settled."""
         asked = [one.ask for one in logs[group] if one.transaction == transaction]
 
-        def answer(wanted: Ask) -> bool:
+        def answer(wanted: StepRequest) -> bool:
             if isinstance(wanted, End):
                 asked.append(wanted)
             if self._bug in (Bug.PREPARED_IS_COMMITTED, Bug.PREPARED_IS_ROLLED_BACK):
                 return self._bug is Bug.PREPARED_IS_COMMITTED
-            return isinstance(wanted, Refuse) and _has(logs[wanted.group], transaction, Commit)
+            return isinstance(wanted, AbortIfUndecided) and _has(logs[wanted.group], transaction, Commit)
 
         prepared = next((one for one in asked if isinstance(one, Prepare)), None)
         if prepared is not None and not any(isinstance(one, End) for one in asked):
-            carry_out(two_phase_commit.settle(group, prepared.name), answer)
+            drive_blocking(two_phase_commit.settle(group, prepared.name), answer)
             self.counts["settled"] += 1
         return any(isinstance(one, Commit) or (isinstance(one, End) and one.commits) for one in asked)
 

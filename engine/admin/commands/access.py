@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.statements import DEFAULT_USAGE
 from ..command import Command
 
@@ -15,8 +15,8 @@ _OPTIONS = (
     " [STATEMENT LIMIT 'duration'] [CONCURRENCY LIMIT n] [PRIORITY {LOW | NORMAL | HIGH}]"
     " [BYPASSRLS | NOBYPASSRLS] [INHERIT | NOINHERIT]"
 )
-_TABLE_RIGHTS = " | ".join(TableRight)
-_SYSTEM_RIGHTS = " | ".join(Right)
+_TABLE_PRIVILEGES = " | ".join(TablePrivilege)
+_SYSTEM_PRIVILEGES = " | ".join(Privilege)
 
 COMMANDS = (
     Command(
@@ -24,7 +24,7 @@ COMMANDS = (
         "Create a user. Only a password verifier is stored; you can supply one instead of the password.",
         "CREATE USER ada PASSWORD 'correct horse battery' CONNECTION LIMIT 10",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         name="CREATE USER",
     ),
     Command(
@@ -32,7 +32,7 @@ COMMANDS = (
         "Create a role.",
         "CREATE ROLE readers",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         name="CREATE ROLE",
     ),
     Command(
@@ -40,7 +40,7 @@ COMMANDS = (
         "Alter a user or role. Users can change their own password.",
         "ALTER USER ada PASSWORD 'another one' VALID UNTIL '2030-01-31'",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         prepares=("CREATE USER ada",),
         name="ALTER USER",
     ),
@@ -49,7 +49,7 @@ COMMANDS = (
         "Set a user's session defaults. Users can change their own.",
         "ALTER USER ada SET dialect = 'postgresql'",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         prepares=("CREATE USER ada",),
         name="ALTER USER SET",
     ),
@@ -58,12 +58,12 @@ COMMANDS = (
         "Drop users or roles. Fails if they own objects.",
         "DROP USER ada",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         prepares=("CREATE USER ada",),
         name="DROP USER",
     ),
     Command(
-        f"GRANT {{{_TABLE_RIGHTS} | ALL}} [(column [, …])] [, …]"
+        f"GRANT {{{_TABLE_PRIVILEGES} | ALL}} [(column [, …])] [, …]"
         " ON [TABLE] {table [, …] | ALL TABLES IN SCHEMA schema} TO role [, …]",
         "Grant privileges on tables and views to roles or PUBLIC. For owners and superusers.",
         "GRANT SELECT, INSERT ON orders TO ada",
@@ -72,11 +72,11 @@ COMMANDS = (
         name="GRANT ON TABLE",
     ),
     Command(
-        f"GRANT {{{_SYSTEM_RIGHTS} | ALL}} [, …] ON SYSTEM TO role [, …]",
+        f"GRANT {{{_SYSTEM_PRIVILEGES} | ALL}} [, …] ON SYSTEM TO role [, …]",
         "Grant system privileges. You can grant only those you have.",
         "GRANT MONITOR, OPERATE ON SYSTEM TO ada",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         prepares=("CREATE USER ada",),
         name="GRANT ON SYSTEM",
     ),
@@ -85,7 +85,7 @@ COMMANDS = (
         "Grant membership in roles. Members inherit their privileges.",
         "GRANT readers TO ada",
         _GROUP,
-        Right.MANAGE_USERS,
+        Privilege.MANAGE_USERS,
         prepares=("CREATE USER ada", "CREATE ROLE readers"),
         name="GRANT ROLE",
     ),

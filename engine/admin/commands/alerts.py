@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...access.roles import PUBLIC
 from ...errors import Error, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...parser.durations import milliseconds
 from ...types import Column
-from ..alerting import Alerting
+from ..alerts import Alerting
 from ..command import Call, Command, rows_result
 
 _GROUP = "Alerts"
-_TOLD = (Column("told", "VARCHAR"), Column("result", "VARCHAR"))
+_TEST_COLUMNS = (Column("told", "VARCHAR"), Column("result", "VARCHAR"))
 _WEBHOOK = (Column("alert_webhook", "VARCHAR"),)
 _LEVELS = ("INFO", "WARNING", "ERROR", "CRITICAL")
 _REST = f"[FOR 'time'] [LEVEL {{{' | '.join(_LEVELS)}}}] [MESSAGE 'text']"
@@ -52,7 +52,7 @@ def _level(call: Call) -> str | None:
 
 
 @contextmanager
-def _finding_mistakes(call: Call) -> Iterator[None]:
+def _statement_positions(call: Call) -> Iterator[None]:
     """Convert an error position within the condition to a position within the statement."""
     try:
         yield
@@ -63,7 +63,7 @@ def _finding_mistakes(call: Call) -> Iterator[None]:
 
 
 def _create(call: Call) -> Result:
-    with _finding_mistakes(call):
+    with _statement_positions(call):
         _alerting(call).create_alert(
             _name(call),
             call.arguments.strings["condition"],
@@ -76,7 +76,7 @@ def _create(call: Call) -> Result:
 
 
 def _alter(call: Call) -> Result:
-    with _finding_mistakes(call):
+    with _statement_positions(call):
         _alerting(call).alter_alert(
             _name(call),
             condition=call.arguments.strings.get("condition"),
@@ -103,7 +103,7 @@ def _silence(call: Call) -> Result:
 
 
 def _test(call: Call) -> Result:
-    return rows_result(_TOLD, list(_alerting(call).test_alert(_name(call)).items()), "TEST ALERT")
+    return rows_result(_TEST_COLUMNS, list(_alerting(call).test_alert(_name(call)).items()), "TEST ALERT")
 
 
 def _show_webhook(call: Call) -> Result:
@@ -126,7 +126,7 @@ COMMANDS = (
         "Create an alert that fires once a condition, usually on system tables, has held for a given time.",
         _EXAMPLE,
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _create,
         name="CREATE ALERT",
     ),
@@ -135,7 +135,7 @@ COMMANDS = (
         "Alter a custom or built-in alert.",
         "ALTER ALERT lock_wait FOR '1min' LEVEL ERROR",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _alter,
     ),
     Command(
@@ -143,7 +143,7 @@ COMMANDS = (
         "Drop a custom or built-in alert.",
         "DROP ALERT shard_skew",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _drop,
     ),
     Command(
@@ -151,7 +151,7 @@ COMMANDS = (
         "Restore a built-in alert, even if dropped.",
         "RESET ALERT lock_wait",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _reset,
     ),
     Command(
@@ -159,7 +159,7 @@ COMMANDS = (
         "Silence an alert for a time; `'0'` ends the silence. It is sent afterward if still firing.",
         "SILENCE ALERT shard_skew FOR '1h'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _silence,
     ),
     Command(
@@ -167,16 +167,16 @@ COMMANDS = (
         "Send a test alert and return the result for each recipient.",
         "TEST ALERT old_transaction",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _test,
-        columns=_TOLD,
+        columns=_TEST_COLUMNS,
     ),
     Command(
         "SET GLOBAL ALERT_WEBHOOK = value",
         "Send alerts to this URL. In a cluster, same as `SET CLUSTER alert_webhook`.",
         "SET GLOBAL alert_webhook = 'https://alerts.example/duckraft'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _set_webhook,
     ),
     Command(
@@ -184,7 +184,7 @@ COMMANDS = (
         "Show the full webhook URL, including secrets.",
         "SHOW alert_webhook",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _show_webhook,
         columns=_WEBHOOK,
     ),
@@ -193,7 +193,7 @@ COMMANDS = (
         "Disable the webhook.",
         "RESET GLOBAL alert_webhook",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _reset_webhook,
     ),
 )

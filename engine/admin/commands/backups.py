@@ -8,13 +8,13 @@ from __future__ import annotations
 from dataclasses import astuple
 from functools import partial
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...errors import Notice, NotSupportedError, ProgrammingError
-from ...gateway.archive_settings import OF_ARCHIVE, ArchiveSetting
+from ...gateway.archive_settings import ARCHIVE_SETTINGS, ArchiveSetting
 from ...gateway.results.result import Result
 from ...gateway.services.backups import Backups
 from ...parser.lexer import significant
-from ...parser.timestamps import moment_us
+from ...parser.timestamps import parse_timestamp_us
 from ...storage import duck
 from ...types import Column
 from ..command import Call, Command, rows_result
@@ -83,7 +83,7 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
 
 
 def _may_use_files(call: Call) -> bool:
-    with call.gateway.asking(about_rows=False) as connection:
+    with call.gateway.internal_connection(about_rows=False) as connection:
         return bool(
             duck.rows(connection, "SELECT system.main.current_setting('enable_external_access')")[0][0]
         )
@@ -111,12 +111,12 @@ def _commits(call: Call) -> Result:
             sqlstate="54000",
             hint="Use UNTIL to see earlier commits.",
         )
-    until_us = _moment_us(call, given.strings["until"]) if "until" in given.strings else None
+    until_us = _parse_time_us(call, given.strings["until"]) if "until" in given.strings else None
     if "since" in given.strings:
-        since_us = _moment_us(call, given.strings["since"])
+        since_us = _parse_time_us(call, given.strings["since"])
     else:
-        since_us = moment_us(_SINCE, now_us=until_us)
-    table = _place(call, given.names["table"]) if "table" in given.names else None
+        since_us = parse_timestamp_us(_SINCE, now_us=until_us)
+    table = _schema_and_name(call, given.names["table"]) if "table" in given.names else None
     found = call.gateway.backups.commits(since_us, until_us, table, limit)
     return rows_result(_COMMITS, [astuple(one) for one in found], "SHOW")
 
@@ -125,22 +125,22 @@ def _restore(call: Call) -> Result:
     given, backups = call.arguments, _backups(call, "RESTORE TABLE")
     if call.is_read_only:
         raise ProgrammingError("cannot execute RESTORE TABLE in a read-only transaction", sqlstate="25006")
-    table, other = _place(call, given.names["table"]), given.names.get("name")
-    name = None if other is None else _place(call, other if other[1:] else (table[0], *other))
+    table, other = _schema_and_name(call, given.names["table"]), given.names.get("name")
+    name = None if other is None else _schema_and_name(call, other if other[1:] else (table[0], *other))
     if "moment" in given.strings:
-        found = backups.restore_table(table, name, _moment_us(call, given.strings["moment"]), None)
+        found = backups.restore_table(table, name, _parse_time_us(call, given.strings["moment"]), None)
     else:
         found = backups.restore_table(table, name, None, given.numbers["n"] - 1)
     call.tell(found.notices)
     return rows_result(_RESTORED, [(found.table, found.rows, found.last_commit_at)], "RESTORE")
 
 
-def _moment_us(call: Call, text: str) -> int:
+def _parse_time_us(call: Call, text: str) -> int:
     ((zone,),) = call.execute("SELECT system.main.current_setting('TimeZone')", None).fetchall()
-    return moment_us(text, zone)
+    return parse_timestamp_us(text, zone)
 
 
-def _place(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
+def _schema_and_name(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
     if call.gateway.is_elsewhere(name):
         raise NotSupportedError(
             f'''cannot restore "{".".join(name)}": the archive contains only tables of this database'''
@@ -148,7 +148,7 @@ def _place(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
     return call.gateway.schema_and_name(name)
 
 
-def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command]:
+def _setting_commands(setting: ArchiveSetting, example: str) -> tuple[Command, Command]:
     word, about = setting.name.upper(), setting.meaning[0].lower() + setting.meaning[1:]
     return (
         Command(
@@ -177,13 +177,13 @@ def _of_setting(setting: ArchiveSetting, example: str) -> tuple[Command, Command
 _EXAMPLES = ("s3://backups/shop", "/etc/duckraft/archive.key", "30 days", "6h", "orders, shop.items")
 
 COMMANDS = (
-    *(one for pair in map(_of_setting, OF_ARCHIVE.values(), _EXAMPLES) for one in pair),
+    *(one for pair in map(_setting_commands, ARCHIVE_SETTINGS.values(), _EXAMPLES) for one in pair),
     Command(
         "BACKUP [FULL]",
         "Take an online base backup. `FULL` shares no blocks with earlier backups.",
         "BACKUP",
         _GROUP,
-        Right.BACKUP,
+        Privilege.BACKUP,
         _back_up,
         refused=_NO_ARCHIVE,
         columns=_BACKUP,
@@ -193,7 +193,7 @@ COMMANDS = (
         "Restore the latest or given base backup to a temporary directory and compare it with the database.",
         "VERIFY BACKUP",
         _GROUP,
-        Right.BACKUP,
+        Privilege.BACKUP,
         _verify,
         refused=_NO_ARCHIVE,
         columns=_VERIFIED,
@@ -203,7 +203,7 @@ COMMANDS = (
         "List commits, without their values. Default: the last 100 within an hour.",
         "SHOW COMMITS OF orders SINCE '10 minutes ago'",
         _GROUP,
-        Right.BACKUP,
+        Privilege.BACKUP,
         _commits,
         refused=_NO_ARCHIVE,
         columns=_COMMITS,
@@ -213,7 +213,7 @@ COMMANDS = (
         "[Restore](backups.md) a table to a point in time, under its own or another unused name.",
         "RESTORE TABLE orders AS OF '10 minutes ago' AS orders_before",
         _GROUP,
-        Right.BACKUP,
+        Privilege.BACKUP,
         _restore,
         refused=_NO_ARCHIVE,
         columns=_RESTORED,

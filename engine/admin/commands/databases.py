@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...parser.databases import CREATE_USAGE, DROP_USAGE
 from ..command import Command
 
@@ -18,7 +18,7 @@ COMMANDS = (
         "Create another database on this server, with its own tables and files.",
         "CREATE DATABASE test_shop",
         _GROUP,
-        Right.DEFINE,
+        Privilege.DEFINE,
         refused=_EMBEDDED,
         name="CREATE DATABASE",
     ),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...gateway.results.result import Result
 from ..activity import Activity
 from ..command import Call, Command
@@ -37,7 +37,7 @@ COMMANDS = (
         "Cancel and roll back the running statement of a transaction or session.",
         "KILL QUERY 's7'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _kill_query,
         refused=_UNKNOWN,
     ),
@@ -46,7 +46,7 @@ COMMANDS = (
         "Roll back a transaction, by transaction or session ID. Its session gets an error.",
         "KILL TRANSACTION 's7'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _kill_transaction,
         refused=_UNKNOWN,
     ),
@@ -55,7 +55,7 @@ COMMANDS = (
         "Terminate a session: cancel its statement, roll back, release its locks and disconnect.",
         "KILL SESSION 's7'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _end_session,
         refused=_UNKNOWN,
     ),
@@ -64,7 +64,7 @@ COMMANDS = (
         "Same as `KILL SESSION`.",
         "TERMINATE SESSION 's7'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _end_session,
         refused=_UNKNOWN,
     ),
@@ -73,7 +73,7 @@ COMMANDS = (
         "Cancel a session's statement. The session and transaction continue as after any error.",
         "CANCEL SESSION 's7'",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _cancel_session,
         refused=_UNKNOWN,
     ),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...gateway.results.result import Result
 from ..command import Call, Command
 
@@ -18,7 +18,7 @@ COMMANDS = (
         "Clear `SHOW STATEMENTS` on this node. Prometheus metrics are not reset.",
         "RESET STATEMENTS",
         "Inspection",
-        Right.OPERATE,
+        Privilege.OPERATE,
         _reset_statements,
     ),
 )

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...types import Column
 from ..command import Command
 
@@ -25,7 +25,7 @@ _HOW = "[CHECK | NOWAIT]"
 _BY_RANGE = "CREATE TABLE {} (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (10), MAXVALUE)"
 
 
-def _altering(name: str, notation: str, help_text: str, example: str, *prepares: str) -> Command:
+def _alter_command(name: str, notation: str, help_text: str, example: str, *prepares: str) -> Command:
     return Command(
         f"ALTER TABLE table {notation} {_HOW}",
         f"{help_text} For the table's owner.",
@@ -37,26 +37,30 @@ def _altering(name: str, notation: str, help_text: str, example: str, *prepares:
     )
 
 
-def _moving(notation: str, help_text: str, example: str, *prepares: str, refused: str = "") -> Command:
+def _operator_command(
+    notation: str, help_text: str, example: str, *prepares: str, refused: str = ""
+) -> Command:
     return Command(
         notation,
         help_text,
         example,
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         prepares=prepares,
         refused=refused,
         columns=COLUMNS,
     )
 
 
-def _steering(verb: str, help_text: str) -> Command:
+def _task_command(verb: str, help_text: str) -> Command:
     notation = f"{verb} TASK n" if verb == "WAIT FOR" else f"{verb} TASK n [NOWAIT]"
-    return _moving(notation, f"{help_text} Also for the table owner.", f"{verb} TASK 99", refused="42704")
+    return _operator_command(
+        notation, f"{help_text} Also for the table owner.", f"{verb} TASK 99", refused="42704"
+    )
 
 
 COMMANDS = (
-    _altering(
+    _alter_command(
         "SHARD BY",
         "{SHARD BY … | SHARDS n | REFERENCE | COLOCATE WITH other | ON …} [AS NEW] [CASCADE] [REVERSIBLE FOR 'time']",
         "Change a table's shard key, strategy, shard count or groups online, using `CREATE TABLE` clauses. "
@@ -65,53 +69,53 @@ COMMANDS = (
         "ALTER TABLE to_alter SHARD BY CONSISTENT HASH (k) SHARDS 2 REVERSIBLE FOR '0'",
         _BY_RANGE.format("to_alter"),
     ),
-    _altering(
+    _alter_command(
         "BOUND",
         "{ADD BOUND (value [, …]) | DROP BOUND (value [, …]) | MOVE BOUND (value [, …]) TO (value [, …])}",
         "Add, drop or move a range bound.",
         "ALTER TABLE to_bound MOVE BOUND (10) TO (20)",
         _BY_RANGE.format("to_bound"),
     ),
-    _altering(
+    _alter_command(
         "VALUES",
         "{ADD | MOVE} VALUES (value [, …]) TO SHARD n",
         "Assign directory values to a shard, or to a new one after the last.",
         "ALTER TABLE to_list ADD VALUES ('pt') TO SHARD 1",
         "CREATE TABLE to_list (k VARCHAR) SHARD BY DIRECTORY (k) (SHARD 0 VALUES ('de'))",
     ),
-    _moving(
+    _operator_command(
         f"SPLIT SHARD n OF table [AT (value [, …])] [TO {{node | GROUP name}}] {_HOW}",
         "Split a range at a key or its median, split values off a directory shard, or move half of a group's "
         "hash parts to another group.",
         "SPLIT SHARD 1 OF to_split AT (30)",
         _BY_RANGE.format("to_split"),
     ),
-    _moving(
+    _operator_command(
         f"MERGE SHARDS n, m OF table {_HOW}",
         "Merge shard m into shard n: adjacent ranges, directory shards or two groups.",
         "MERGE SHARDS 0, 1 OF to_merge CHECK",
         _BY_RANGE.format("to_merge"),
     ),
-    _moving(
+    _operator_command(
         f"MOVE SHARD n OF table TO {{node | GROUP name}} {_HOW}",
         "Move a group's shard of a table to another group, or to a node's group.",
         "MOVE SHARD 0 OF orders TO GROUP west",
         refused="55000",
     ),
-    _moving(
+    _operator_command(
         f"REBALANCE [table] {_HOW}",
         "Spread tables evenly over the undrained groups, except tables placed with `ON`.",
         "REBALANCE CHECK",
     ),
-    _moving(
+    _operator_command(
         f"REWRITE [table] {_HOW}",
         "Rewrite tables of earlier versions, so that their keys and indexes need not fit in memory.",
         "REWRITE CHECK",
     ),
-    _steering("WAIT FOR", "Wait until a task has switched to the new layout."),
-    _steering("PAUSE", "Pause a task's copying."),
-    _steering("RESUME", "Resume a paused task."),
-    _steering("CANCEL", "Cancel a task before its switch, leaving its tables unchanged."),
-    _steering("CONFIRM", "Drop the old layout after a task's switch."),
-    _steering("REVERSE", "Switch back to the old layout, keeping all writes made since."),
+    _task_command("WAIT FOR", "Wait until a task has switched to the new layout."),
+    _task_command("PAUSE", "Pause a task's copying."),
+    _task_command("RESUME", "Resume a paused task."),
+    _task_command("CANCEL", "Cancel a task before its switch, leaving its tables unchanged."),
+    _task_command("CONFIRM", "Drop the old layout after a task's switch."),
+    _task_command("REVERSE", "Switch back to the old layout, keeping all writes made since."),
 )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...errors import NotSupportedError
 from ...gateway.results.result import Result
 from ...gateway.services.server import ServerControl
@@ -47,7 +47,7 @@ COMMANDS = (
         "Let running statements finish and queue new ones until `RESUME`.",
         "PAUSE",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _pause,
         refused=_EMBEDDED,
     ),
@@ -56,7 +56,7 @@ COMMANDS = (
         "Run the statements queued by `PAUSE`.",
         "RESUME",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _resume,
         refused=_EMBEDDED,
     ),
@@ -65,7 +65,7 @@ COMMANDS = (
         "Reload files named in the server options, such as certificates.",
         "RELOAD",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _reload,
         refused=_EMBEDDED,
     ),
@@ -75,7 +75,7 @@ COMMANDS = (
         "disconnect.",
         "SHUTDOWN WAIT_FOR_CLIENTS",
         _GROUP,
-        Right.OPERATE,
+        Privilege.OPERATE,
         _shutdown,
         refused=_EMBEDDED,
     ),

@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right
-from ...parser.classify import BY_NAMES
+from ...access.privileges import Privilege
+from ...parser.classify import LIST_ALIASES
 from ..command import Command
-from ..system_tables.registry import LISTS, OF_THIS_NODE
-from ..system_tables.shards import OF_SHARDS
+from ..system_tables.registry import LISTS, LOCAL_TABLES
+from ..system_tables.shards import SHARD_TABLES
 
 GROUP = "Inspection"
 
@@ -27,15 +27,15 @@ _MONITORED = frozenset(
     }
 )
 
-OF_BACKUPS = frozenset({"archive", "all_archive", "backups"})
+BACKUP_TABLES = frozenset({"archive", "all_archive", "backups"})
 """The BACKUP privilege also suffices to read these system tables."""
 
-TABLES = OF_SHARDS | OF_THIS_NODE
+TABLES = SHARD_TABLES | LOCAL_TABLES
 """These are the system tables by name, except the cluster-wide ones."""
 
-RIGHTS: dict[str, Right | None] = {
-    **{name: Right.MONITOR if name in _MONITORED else None for name in TABLES},
-    **dict.fromkeys(LISTS.keys() - TABLES.keys(), Right.MONITOR),
+REQUIRED_PRIVILEGES: dict[str, Privilege | None] = {
+    **{name: Privilege.MONITOR if name in _MONITORED else None for name in TABLES},
+    **dict.fromkeys(LISTS.keys() - TABLES.keys(), Privilege.MONITOR),
 }
 """This maps each system table to the privilege needed to read it, through SHOW or any other statement."""
 
@@ -73,7 +73,7 @@ def _command(word: str, table: str, help_text: str) -> Command:
         help_text,
         _EXAMPLES.get(word, shown),
         GROUP,
-        RIGHTS[table],
+        REQUIRED_PRIVILEGES[table],
         lists=table,
         name=shown,
     )
@@ -89,5 +89,5 @@ a user's table of that name.
 """
 COMMANDS = (
     *(_command(name, name, table.help) for name, table in TABLES.items() if name not in _UNSHOWN),
-    *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in BY_NAMES.items()),
+    *(_command(word, table, f"Same as `SHOW {table.upper()}`.") for word, table in LIST_ALIASES.items()),
 )

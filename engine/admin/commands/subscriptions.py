@@ -68,7 +68,7 @@ def _options(call: Call, known: Collection[str]) -> dict[str, str]:
     return options
 
 
-def _truth(options: dict[str, str], name: str, default: str = "true") -> bool:
+def _boolean_option(options: dict[str, str], name: str, default: str = "true") -> bool:
     if (found := _TRUTHS.get(options.get(name, default).lower())) is None:
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
     return found
@@ -104,12 +104,12 @@ def _create(call: Call) -> Result:
         _name(call),
         call.arguments.strings["conninfo"],
         tuple(dict.fromkeys(call.arguments.values["publication"])),
-        _truth(options, "copy_data"),
-        _truth(options, "enabled"),
-        _truth(options, "create_slot"),
+        _boolean_option(options, "copy_data"),
+        _boolean_option(options, "enabled"),
+        _boolean_option(options, "create_slot"),
         options.get("slot_name", ""),
         _stops(options),
-        _truth(options, "failover", "false"),
+        _boolean_option(options, "failover", "false"),
     )
     call.tell(_control(call).create(new, _user(call)))
     return Result((), "CREATE SUBSCRIPTION")
@@ -122,7 +122,10 @@ def _alter(call: Call) -> Result:
             control.set_enabled(name, is_enabled=word == "ENABLE")
         case "REFRESH":
             options = _options(call, ("copy_data", "resync"))
-            copy_data, resync = _truth(options, "copy_data"), _truth(options, "resync", "false")
+            copy_data, resync = (
+                _boolean_option(options, "copy_data"),
+                _boolean_option(options, "resync", "false"),
+            )
             call.tell(control.refresh(name, _user(call), copy_data=copy_data, resync=resync))
         case "SET" if "ON_SCHEMA_CHANGE" in call.arguments.words:
             control.set_stops_on_change(

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 
-class Moment:
+class ChecksumSnapshot:
     """This is a snapshot of a database's committed rows. One thread at a time may use it.
 
     The caller must close it, since later writes cannot be checkpointed until then.
@@ -35,7 +35,7 @@ class Moment:
         self._connection = gateway.instance.cursor()
         self._running = interruption.Running(partial(duck.interrupt, self._connection))
         try:
-            settings.settle(self._connection)
+            settings.apply_baseline(self._connection)
             with gateway.transactions.gate.snapshot():
                 self._tables = list(gateway.catalog.ready_tables())
                 duck.begin(self._connection)
@@ -71,7 +71,7 @@ class Moment:
         self._running.end()
         self._connection.close()
 
-    def __enter__(self) -> Moment:
+    def __enter__(self) -> ChecksumSnapshot:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -14,59 +14,65 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from ...transactions.transaction import State
-from .machine import ailments_of_machine
+from .machine import host_health_problems
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...gateway.services.cluster import Cluster
 
-_OF_ARCHIVE = ("archive_stale", "archive_failing", "archive_gap", "backup_overdue")
-_OF_STANDBY = ("standby_behind", "standby_failing")
-_OF_SUBSCRIPTIONS = (
+_ARCHIVE_ALERTS = ("archive_stale", "archive_failing", "archive_gap", "backup_overdue")
+_STANDBY_ALERTS = ("standby_behind", "standby_failing")
+_SUBSCRIPTION_ALERTS = (
     "subscription_behind",
     "subscription_failing",
     "subscription_table_stale",
     "subscription_retains_wal",
 )
-_OF_GROUPS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
-_OF_AILMENTS = ("disk_full", "memory_low", "node_unwell")
+_GROUP_ALERTS = ("group_without_primary", "group_replica_missing", "group_replication_lag", "group_disk_full")
+_HEALTH_ALERTS = ("disk_full", "memory_low", "node_unwell")
 _SLIGHT_S = 1.0
 """A lag or clock skew below this is far from any rule's threshold."""
 
 
-def moot_alerts(gateway: Gateway) -> set[str]:
+def inactive_alert_keys(gateway: Gateway) -> set[str]:
     """Return the keys of the built-in rules whose conditions cannot be true now."""
-    moot = set(_of_cluster(gateway.cluster) if gateway.cluster is not None else _of_machine(gateway))
+    inactive = set(
+        _inactive_cluster_alerts(gateway.cluster)
+        if gateway.cluster is not None
+        else _inactive_host_alerts(gateway)
+    )
     if not gateway.catalog.archive.location:
-        moot.update(_OF_ARCHIVE)
+        inactive.update(_ARCHIVE_ALERTS)
     if not gateway.catalog.standby:
-        moot.update(_OF_STANDBY)
+        inactive.update(_STANDBY_ALERTS)
     if not gateway.catalog.subscriptions:
-        moot.update(_OF_SUBSCRIPTIONS)
+        inactive.update(_SUBSCRIPTION_ALERTS)
     groups = gateway.groups
-    if groups is None or not groups.names() or (gateway.makes_changes and groups.are_untroubled()):
-        moot.update(_OF_GROUPS, _of_transactions(gateway))  # Otherwise, transactions in groups also count.
-    return moot
+    if groups is None or not groups.names() or (gateway.accepts_writes and groups.are_untroubled()):
+        inactive.update(
+            _GROUP_ALERTS, _inactive_transaction_alerts(gateway)
+        )  # Otherwise, transactions in groups also count.
+    return inactive
 
 
-def is_untroubled(gateway: Gateway) -> bool:
+def is_healthy(gateway: Gateway) -> bool:
     """Return whether a group is healthy enough to trigger none of the metadata group's alerts."""
-    watched = {"node_down", "replication_lag", "lock_wait", "transaction_in_doubt", *_OF_AILMENTS}
-    return watched <= moot_alerts(gateway)
+    watched = {"node_down", "replication_lag", "lock_wait", "transaction_in_doubt", *_HEALTH_ALERTS}
+    return watched <= inactive_alert_keys(gateway)
 
 
-def _of_machine(gateway: Gateway) -> tuple[str, ...]:
-    return () if ailments_of_machine(gateway) else _OF_AILMENTS
+def _inactive_host_alerts(gateway: Gateway) -> tuple[str, ...]:
+    return () if host_health_problems(gateway) else _HEALTH_ALERTS
 
 
-def _of_cluster(cluster: Cluster) -> Iterator[str]:
+def _inactive_cluster_alerts(cluster: Cluster) -> Iterator[str]:
     if cluster.has_quorum and cluster.without_primary_s is None:
         yield from ("no_quorum", "no_primary")
     nodes = cluster.nodes()
     if all(node.is_present for node in nodes):
         yield "node_down"
     if all(node.health == 100 and not node.ailments for node in nodes):
-        yield from _OF_AILMENTS
+        yield from _HEALTH_ALERTS
     if all(abs(node.clock_ahead_s or 0) < _SLIGHT_S for node in nodes):
         yield "clock_skew"
     replicas = cluster.replicas()
@@ -76,7 +82,7 @@ def _of_cluster(cluster: Cluster) -> Iterator[str]:
         yield "replication_lag"
 
 
-def _of_transactions(gateway: Gateway) -> Iterator[str]:
+def _inactive_transaction_alerts(gateway: Gateway) -> Iterator[str]:
     # A session that holds an advisory lock locally may still be waiting for its lease in the coordination store.
     if all(line.granted and line.resource[0] != "advisory" for line in gateway.transactions.locks.snapshot()):
         yield "lock_wait"

@@ -1,4 +1,4 @@
-"""This module computes the load on each shard of a table from the accesses that `uses.py` finds.
+"""This module computes the load on each shard of a table from the accesses that `accesses.py` finds.
 
 A key counts toward the shard that holds it now, so the statistics are correct immediately after a split. An access
 without a key counts toward every shard that it needed.
@@ -17,14 +17,14 @@ from ...sharding.rebalancing.state import Key, Shard
 from ...sharding.values import sql_literal
 
 if TYPE_CHECKING:
-    from .uses import Use
+    from .accesses import TableAccess
 
 
-def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[Use]) -> list[Shard]:
+def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[TableAccess]) -> list[Shard]:
     """Return the shards with their loads, parts and keys. `numbers` maps each part of the strategy to its shard."""
     count = max(numbers) + 1
     reads, writes = [0.0] * count, [0.0] * count
-    keyed: list[list[tuple[int, Use]]] = [[] for _ in range(count)]
+    keyed: list[list[tuple[int, TableAccess]]] = [[] for _ in range(count)]
     for use in uses:
         parts = _parts(strategy, use)
         shards = {numbers[part] for part in parts}
@@ -41,7 +41,7 @@ def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[Use
     ]
 
 
-def _parts(strategy: Strategy, use: Use) -> Sequence[int]:
+def _parts(strategy: Strategy, use: TableAccess) -> Sequence[int]:
     """Return the parts that an access needed. The reporting node's layout of the table may be outdated."""
     if use.key is None:
         every = range(strategy.shard_count)
@@ -52,12 +52,12 @@ def _parts(strategy: Strategy, use: Use) -> Sequence[int]:
         return []
 
 
-def _keys(strategy: Strategy, keyed: Sequence[tuple[int, Use]]) -> tuple[Key, ...]:
+def _keys(strategy: Strategy, keyed: Sequence[tuple[int, TableAccess]]) -> tuple[Key, ...]:
     """Return the distinct keys in order, each with its older and its more recent load."""
     if not keyed:
         return ()
     types, middle_s = types_of(strategy.key), _middle_age_s(use for _, use in keyed)
-    by_key: dict[tuple[int, tuple[Any, ...]], list[Use]] = defaultdict(list)
+    by_key: dict[tuple[int, tuple[Any, ...]], list[TableAccess]] = defaultdict(list)
     for part, use in keyed:
         by_key[
             part, tuple(one.canonical(value) for one, value in zip(types, use.key or (), strict=True))
@@ -73,7 +73,7 @@ def _keys(strategy: Strategy, keyed: Sequence[tuple[int, Use]]) -> tuple[Key, ..
     )
 
 
-def _middle_age_s(uses: Iterable[Use]) -> float:
+def _middle_age_s(uses: Iterable[TableAccess]) -> float:
     """Return the median age of the accesses, weighted by rate."""
     youngest_first = sorted(uses, key=lambda use: use.age_s)
     left = sum(use.rate for use in youngest_first) / 2

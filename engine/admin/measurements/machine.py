@@ -14,19 +14,19 @@ from ...monitoring.host.memory import free_share
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-Ailment = tuple[int, str]
+HealthProblem = tuple[int, str]
 """A health problem is a penalty on the perfect health score of 100, and a description."""
 
 _DISK_LOW, _DISK_FULL = 0.05, 0.01
 _MEMORY_LOW = 0.03
 
 
-def ailments_of_machine(gateway: Gateway) -> list[Ailment]:
+def host_health_problems(gateway: Gateway) -> list[HealthProblem]:
     """Return the host's current health problems. The disk is not checked for an in-memory database."""
     return [*([] if gateway.directory is None else _disk(gateway.directory.path)), *_memory()]
 
 
-def _disk(path: Path) -> list[Ailment]:
+def _disk(path: Path) -> list[HealthProblem]:
     found = os.statvfs(path)
     free = found.f_bavail / max(1, found.f_blocks)
     if free < _DISK_FULL:
@@ -34,6 +34,6 @@ def _disk(path: Path) -> list[Ailment]:
     return [(20, "the disk is nearly full")] if free < _DISK_LOW else []
 
 
-def _memory() -> list[Ailment]:
+def _memory() -> list[HealthProblem]:
     free = free_share()
     return [(30, "available memory is low")] if free is not None and free < _MEMORY_LOW else []

@@ -18,7 +18,7 @@ from ...errors import Error
 from ...lazy import dataclass
 from ...sharding.rebalancing.trends import History
 from ...storage.value_codec import read_value, write_value
-from .uses import Use, Uses
+from .accesses import AccessAnalyzer, TableAccess
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -31,7 +31,7 @@ class Reading:
     `free_bytes` and `disk_bytes` are None without a disk. `trends` come from the node's own surveys.
     """
 
-    uses: Sequence[Use]
+    uses: Sequence[TableAccess]
     free_bytes: int | None
     disk_bytes: int | None
     trends: Mapping[str, float]
@@ -43,7 +43,7 @@ class Meter:
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
         self._lock = threading.Lock()
-        self._uses = Uses(gateway.catalog)
+        self._uses = AccessAnalyzer(gateway.catalog)
         self._history = History()
 
     def read(self) -> Reading:
@@ -51,14 +51,14 @@ class Meter:
         catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
         with self._lock:
             if self._uses.version != catalog.version:
-                self._uses = Uses(catalog)
+                self._uses = AccessAnalyzer(catalog)
             uses = [use for sample in samples for use in self._uses.of(sample)]
             return Reading(uses, *self._disk(), self._history.trends())
 
-    def note(self, figures: Mapping[str, float | None]) -> Mapping[str, float]:
+    def note(self, amounts: Mapping[str, float | None]) -> Mapping[str, float]:
         """Record a survey's statistics with `History.note`, and return the updated trends."""
         with self._lock:
-            self._history.note(time.monotonic(), figures)
+            self._history.note(time.monotonic(), amounts)
             return self._history.trends()
 
     def _disk(self) -> tuple[int | None, int | None]:
@@ -77,10 +77,15 @@ def encode(reading: Reading) -> bytes:
     return b"".join(parts)
 
 
-def decode(told: bytes) -> Reading | None:
+def decode(data: bytes) -> Reading | None:
     """Deserialize a reading, or return None if it is unreadable. Fields appended by later versions are ignored."""
     try:
-        uses, free_bytes, disk_bytes, trends, *_ = read_value(told, 0)[0]
-        return Reading([Use(*use[: len(Use._fields)]) for use in uses], free_bytes, disk_bytes, dict(trends))
+        uses, free_bytes, disk_bytes, trends, *_ = read_value(data, 0)[0]
+        return Reading(
+            [TableAccess(*use[: len(TableAccess._fields)]) for use in uses],
+            free_bytes,
+            disk_bytes,
+            dict(trends),
+        )
     except (Error, IndexError, TypeError, ValueError, struct.error):
         return None

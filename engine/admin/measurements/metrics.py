@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.alert_rules import Level
 from ...gateway.services.sessions import session_state
-from ...monitoring.metric import Metric, MetricKind, Readings, alone
+from ...monitoring.metric import Metric, MetricKind, Readings, unlabeled
 from ...transactions.transaction import State
 from .group_replicas import GroupReplica, RecentReplicas
 
@@ -32,11 +32,11 @@ def _sessions(gateway: Gateway) -> Readings:
 
 
 def _open_transactions(gateway: Gateway) -> Readings:
-    return alone(len(gateway.transactions.active))
+    return unlabeled(len(gateway.transactions.active))
 
 
 def _in_doubt(gateway: Gateway) -> Readings:
-    return alone(sum(one.state is State.IN_DOUBT for one in list(gateway.transactions.active.values())))
+    return unlabeled(sum(one.state is State.IN_DOUBT for one in list(gateway.transactions.active.values())))
 
 
 def _transactions(gateway: Gateway) -> Readings:
@@ -72,98 +72,100 @@ def _skew(gateway: Gateway) -> Readings:
         home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
     }
     sizes = [size for shard, size in _sizes(gateway, gateway.statistics.bytes).items() if shard in used]
-    return alone(max(sizes) * len(sizes) / sum(sizes)) if sum(sizes) else []
+    return unlabeled(max(sizes) * len(sizes) / sum(sizes)) if sum(sizes) else []
 
 
-def _of_listeners(figure: Callable[[Listener], float]) -> Callable[[Gateway], Readings]:
+def _listener_metric(value_of: Callable[[Listener], float]) -> Callable[[Gateway], Readings]:
     """Return a metric reader that sums a value over the listeners of each protocol."""
 
     def read(gateway: Gateway) -> Readings:
         sums: Counter[str] = Counter()
         for listener in () if gateway.server is None else gateway.server.listeners():
-            sums[listener.protocol] += int(figure(listener))
+            sums[listener.protocol] += int(value_of(listener))
         return [((protocol,), value) for protocol, value in sums.items()]
 
     return read
 
 
-def _of_replicas(figure: Callable[[ReplicaState], float | None]) -> Callable[[Gateway], Readings]:
+def _replica_metric(value_of: Callable[[ReplicaState], float | None]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of each replica. Unknown values are omitted."""
 
     def read(gateway: Gateway) -> Readings:
         replicas = () if gateway.cluster is None else gateway.cluster.replicas()
-        found = [(replica.node, figure(replica)) for replica in replicas]
+        found = [(replica.node, value_of(replica)) for replica in replicas]
         return [((node,), value) for node, value in found if value is not None]
 
     return read
 
 
-def _of_nodes(figure: Callable[[NodeState], float]) -> Callable[[Gateway], Readings]:
+def _node_metric(value_of: Callable[[NodeState], float]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of each node."""
 
     def read(gateway: Gateway) -> Readings:
         nodes = () if gateway.cluster is None else gateway.cluster.nodes()
-        return [((node.name,), figure(node)) for node in nodes]
+        return [((node.name,), value_of(node)) for node in nodes]
 
     return read
 
 
-def _of_groups(figure: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
+def _group_metric(value_of: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of each replication group."""
 
     def read(gateway: Gateway) -> Readings:
         groups = () if gateway.groups is None else gateway.groups.states()
-        return [((group.name,), figure(group)) for group in groups]
+        return [((group.name,), value_of(group)) for group in groups]
 
     return read
 
 
-def _of_group_replicas(figure: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
+def _group_replica_metric(value_of: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of each group replica. Unknown values are omitted."""
 
     def read(gateway: Gateway) -> Readings:
-        found = [((one.group, one.node), figure(one)) for one in gateway.shared(RecentReplicas).read()]
+        found = [((one.group, one.node), value_of(one)) for one in gateway.shared(RecentReplicas).read()]
         return [(labels, value) for labels, value in found if value is not None]
 
     return read
 
 
-def _of_archive(figure: Callable[[ArchiveStatus], float | None]) -> Callable[[Gateway], Readings]:
+def _archive_metric(value_of: Callable[[ArchiveStatus], float | None]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of the archive, reported only by the node that writes to it."""
 
     def read(gateway: Gateway) -> Readings:
         status = gateway.backups.status() if gateway.catalog.archive.location else None
-        value = None if status is None or status.state == "standing by" else figure(status)
-        return [] if value is None else alone(value)
+        value = None if status is None or status.state == "standing by" else value_of(status)
+        return [] if value is None else unlabeled(value)
 
     return read
 
 
-def _of_standby(figure: Callable[[StandbyStatus], float]) -> Callable[[Gateway], Readings]:
+def _standby_metric(value_of: Callable[[StandbyStatus], float]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of a standby, reported only by the node that follows the source."""
 
     def read(gateway: Gateway) -> Readings:
         is_primary = gateway.cluster is None or gateway.cluster.is_primary
         status = gateway.standby.status() if gateway.standby is not None and is_primary else None
-        return [] if status is None else alone(figure(status))
+        return [] if status is None else unlabeled(value_of(status))
 
     return read
 
 
-def _of_subscriptions(figure: Callable[[SubscriptionStatus], float | None]) -> Callable[[Gateway], Readings]:
+def _subscription_metric(
+    value_of: Callable[[SubscriptionStatus], float | None],
+) -> Callable[[Gateway], Readings]:
     """Return a metric reader for a value of each subscription, reported only by the node that runs them."""
 
     def read(gateway: Gateway) -> Readings:
-        has_some = gateway.catalog.subscriptions and gateway.makes_changes
+        has_some = gateway.catalog.subscriptions and gateway.accepts_writes
         statuses = gateway.subscriptions.statuses() if has_some else ()
-        return [((one.name,), value) for one in statuses if (value := figure(one)) is not None]
+        return [((one.name,), value) for one in statuses if (value := value_of(one)) is not None]
 
     return read
 
 
-def _of_result_cache(figures: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
+def _result_cache_metric(amounts: Callable[[ResultCache], Readings]) -> Callable[[Gateway], Readings]:
     """Return a metric reader for the result cache, which reports nothing until the cache has a size."""
-    return lambda gateway: [] if gateway.result_cache is None else figures(gateway.result_cache)
+    return lambda gateway: [] if gateway.result_cache is None else amounts(gateway.result_cache)
 
 
 def _memtables(gateway: Gateway) -> list[Memtable]:
@@ -214,7 +216,7 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_admission_wait_seconds_total",
         MetricKind.COUNTER,
         "Time that scans have spent in the admission queue.",
-        lambda gateway: alone(gateway.admission.waited_s),
+        lambda gateway: unlabeled(gateway.admission.waited_s),
     ),
     Metric(
         "duckraft_open_transactions",
@@ -256,13 +258,13 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_row_cache_bytes",
         MetricKind.GAUGE,
         "Estimated memory used by the row cache.",
-        lambda gateway: alone(sum(one.cache.size_bytes for one in _memtables(gateway))),
+        lambda gateway: unlabeled(sum(one.cache.size_bytes for one in _memtables(gateway))),
     ),
     Metric(
         "duckraft_memtable_flushes_total",
         MetricKind.COUNTER,
         "Batches of committed point writes given to DuckDB.",
-        lambda gateway: alone(sum(one.flushes for one in _memtables(gateway))),
+        lambda gateway: unlabeled(sum(one.flushes for one in _memtables(gateway))),
     ),
     Metric(
         "duckraft_compaction_rounds_total",
@@ -275,32 +277,32 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_compaction_rows_total",
         MetricKind.COUNTER,
         "Live rows that compaction has rewritten.",
-        lambda gateway: alone(gateway.compactor.moved_rows),
+        lambda gateway: unlabeled(gateway.compactor.moved_rows),
     ),
     Metric(
         "duckraft_compaction_seconds_total",
         MetricKind.COUNTER,
         "Time spent in steps of compaction, including their checkpoints.",
-        lambda gateway: alone(gateway.compactor.busy_s),
+        lambda gateway: unlabeled(gateway.compactor.busy_s),
     ),
     Metric(
         "duckraft_result_cache_queries_total",
         MetricKind.COUNTER,
         "Result cache lookups: `hit`, `miss`, or `bypass` (not cacheable).",
-        _of_result_cache(lambda cache: [((one,), count) for one, count in list(cache.outcomes.items())]),
+        _result_cache_metric(lambda cache: [((one,), count) for one, count in list(cache.outcomes.items())]),
         ("outcome",),
     ),
     Metric(
         "duckraft_result_cache_bytes",
         MetricKind.GAUGE,
         "Memory used by the result cache.",
-        _of_result_cache(lambda cache: alone(cache.used_bytes)),
+        _result_cache_metric(lambda cache: unlabeled(cache.used_bytes)),
     ),
     Metric(
         "duckraft_result_cache_evictions_total",
         MetricKind.COUNTER,
         "Result cache evictions.",
-        _of_result_cache(lambda cache: alone(cache.evictions)),
+        _result_cache_metric(lambda cache: unlabeled(cache.evictions)),
     ),
     Metric(
         "duckraft_firing_alerts",
@@ -313,63 +315,63 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_archive_lag_seconds",
         MetricKind.GAUGE,
         "Age of the oldest unarchived commit.",
-        _of_archive(lambda status: status.lag_s),
+        _archive_metric(lambda status: status.lag_s),
     ),
     Metric(
         "duckraft_archive_waiting_bytes",
         MetricKind.GAUGE,
         "Size of the WAL waiting to be archived.",
-        _of_archive(lambda status: status.waiting_bytes),
+        _archive_metric(lambda status: status.waiting_bytes),
     ),
     Metric(
         "duckraft_archive_failing",
         MetricKind.GAUGE,
         "1 while archiving fails, else 0.",
-        _of_archive(lambda status: status.state == "failing"),
+        _archive_metric(lambda status: status.state == "failing"),
     ),
     Metric(
         "duckraft_archive_gaps",
         MetricKind.GAUGE,
         "Gaps in the archived WAL since the latest base backup.",
-        _of_archive(lambda status: status.gaps),
+        _archive_metric(lambda status: status.gaps),
     ),
     Metric(
         "duckraft_backup_age_seconds",
         MetricKind.GAUGE,
         "Age of the latest base backup.",
-        _of_archive(_backup_age_s),
+        _archive_metric(_backup_age_s),
     ),
     Metric(
         "duckraft_standby_lag_seconds",
         MetricKind.GAUGE,
         "Replay lag of a standby.",
-        _of_standby(lambda status: status.lag_s),
+        _standby_metric(lambda status: status.lag_s),
     ),
     Metric(
         "duckraft_standby_failing",
         MetricKind.GAUGE,
         "1 while standby replay fails, else 0.",
-        _of_standby(lambda status: status.trouble is not None),
+        _standby_metric(lambda status: status.trouble is not None),
     ),
     Metric(
         "duckraft_subscription_lag_seconds",
         MetricKind.GAUGE,
         "Lag of a subscription behind its publisher.",
-        _of_subscriptions(lambda status: status.lag_s),
+        _subscription_metric(lambda status: status.lag_s),
         ("subscription",),
     ),
     Metric(
         "duckraft_subscription_retained_bytes",
         MetricKind.GAUGE,
         "WAL that the publisher retains for a subscription.",
-        _of_subscriptions(lambda status: status.retained_bytes),
+        _subscription_metric(lambda status: status.retained_bytes),
         ("subscription",),
     ),
     Metric(
         "duckraft_subscription_failing",
         MetricKind.GAUGE,
         "1 while a subscription is retrying, has stopped or cannot copy a table, else 0.",
-        _of_subscriptions(lambda status: status.state != "disabled" and status.error is not None),
+        _subscription_metric(lambda status: status.state != "disabled" and status.error is not None),
         ("subscription",),
     ),
     Metric(
@@ -403,105 +405,105 @@ DATABASE_METRICS: tuple[Metric[Gateway], ...] = (
         "duckraft_open_connections",
         MetricKind.GAUGE,
         "Open client connections.",
-        _of_listeners(lambda listener: listener.connections),
+        _listener_metric(lambda listener: listener.connections),
         ("protocol",),
     ),
     Metric(
         "duckraft_connections_total",
         MetricKind.COUNTER,
         "Total client connections.",
-        _of_listeners(lambda listener: listener.accepted),
+        _listener_metric(lambda listener: listener.accepted),
         ("protocol",),
     ),
     Metric(
         "duckraft_refused_connections_total",
         MetricKind.COUNTER,
         "Connections rejected: too many clients or a failed login.",
-        _of_listeners(lambda listener: listener.refused),
+        _listener_metric(lambda listener: listener.refused),
         ("protocol",),
     ),
     Metric(
         "duckraft_received_bytes_total",
         MetricKind.COUNTER,
         "Data received from clients.",
-        _of_listeners(lambda listener: listener.received_bytes),
+        _listener_metric(lambda listener: listener.received_bytes),
         ("protocol",),
     ),
     Metric(
         "duckraft_sent_bytes_total",
         MetricKind.COUNTER,
         "Data sent to clients.",
-        _of_listeners(lambda listener: listener.sent_bytes),
+        _listener_metric(lambda listener: listener.sent_bytes),
         ("protocol",),
     ),
     Metric(
         "duckraft_replica_lag_seconds",
         MetricKind.GAUGE,
         "Replication lag in seconds.",
-        _of_replicas(lambda replica: replica.lag_s),
+        _replica_metric(lambda replica: replica.lag_s),
         ("node",),
     ),
     Metric(
         "duckraft_replica_lag_bytes",
         MetricKind.GAUGE,
         "Replication lag in bytes.",
-        _of_replicas(lambda replica: replica.lag_bytes),
+        _replica_metric(lambda replica: replica.lag_bytes),
         ("node",),
     ),
     Metric(
         "duckraft_replica_in_sync",
         MetricKind.GAUGE,
         "1 if a replica is in sync, else 0.",
-        _of_replicas(lambda replica: replica.in_sync),
+        _replica_metric(lambda replica: replica.in_sync),
         ("node",),
     ),
     Metric(
         "duckraft_node_up",
         MetricKind.GAUGE,
         "1 if a node is reachable from this one, else 0.",
-        _of_nodes(lambda node: node.is_present),
+        _node_metric(lambda node: node.is_present),
         ("node",),
     ),
     Metric(
         "duckraft_node_health_ratio",
         MetricKind.GAUGE,
         "Node health, from 0 to 1.",
-        _of_nodes(lambda node: node.health / 100),
+        _node_metric(lambda node: node.health / 100),
         ("node",),
     ),
     Metric(
         "duckraft_node_is_primary",
         MetricKind.GAUGE,
         "1 for the primary, else 0.",
-        _of_nodes(lambda node: node.is_primary),
+        _node_metric(lambda node: node.is_primary),
         ("node",),
     ),
     Metric(
         "duckraft_group_has_primary",
         MetricKind.GAUGE,
         "1 if a replication group has a primary, else 0.",
-        _of_groups(lambda group: group.primary is not None),
+        _group_metric(lambda group: group.primary is not None),
         ("group",),
     ),
     Metric(
         "duckraft_group_missing_replicas",
         MetricKind.GAUGE,
         "Unreachable nodes of a group.",
-        _of_groups(lambda group: len(group.nodes) - len(group.present)),
+        _group_metric(lambda group: len(group.nodes) - len(group.present)),
         ("group",),
     ),
     Metric(
         "duckraft_group_replica_lag_seconds",
         MetricKind.GAUGE,
         "Replication lag of a group replica.",
-        _of_group_replicas(lambda replica: replica.lag_s),
+        _group_replica_metric(lambda replica: replica.lag_s),
         ("group", "node"),
     ),
     Metric(
         "duckraft_group_replica_health_ratio",
         MetricKind.GAUGE,
         "Health of a group replica, from 0 to 1; low disk space reduces it.",
-        _of_group_replicas(lambda replica: None if replica.health is None else replica.health / 100),
+        _group_replica_metric(lambda replica: None if replica.health is None else replica.health / 100),
         ("group", "node"),
     ),
 )

@@ -23,9 +23,9 @@ from ...lazy import dataclass
 from ...parser.setting_values import size_bytes
 from ...sharding.rebalancing.state import HOME, Group, Limits, Node, Shard, State, Table
 from ...types import quote_identifier
+from .accesses import TableAccess
 from .loads import loaded_shards
 from .meter import Meter, Reading, decode
-from .uses import Use
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -55,29 +55,29 @@ class _Placed:
     table: model.Table
     groups: tuple[str, ...] = ()
 
-    def is_beside(self, other: _Placed) -> bool:
+    def is_colocated_with(self, other: _Placed) -> bool:
         return self.groups == other.groups and colocated(self.table, other.table)
 
 
 def survey(gateway: Gateway) -> Survey:
     """Measure the load and size of all nodes and shards. Raises errors.Error."""
     readings = _readings(gateway)
-    told = ask_groups(
+    replies = ask_groups(
         gateway.groups, () if gateway.groups is None else gateway.groups.names(), _SIZES, _ASK_S
     )
-    sizes = {(group, (schema, name)): size for group, rows in told.items() for schema, name, size in rows}
-    uses: dict[Name, list[Use]] = defaultdict(list)
+    sizes = {(group, (schema, name)): size for group, rows in replies.items() for schema, name, size in rows}
+    uses: dict[Name, list[TableAccess]] = defaultdict(list)
     for reading in readings.values():
         for use in reading.uses:
             uses[use.schema, use.table].append(use)
-    bound = _bound_to_all_nodes(gateway) if told else ()
-    families = [_measured(gateway, family, uses, sizes, bound) for family in _families(gateway.catalog)]
+    bound = _bound_to_all_nodes(gateway) if replies else ()
+    families = [_measured(gateway, family, uses, sizes, bound) for family in _colocated_sets(gateway.catalog)]
     alone = {
         (one.table.schema, one.table.name): table
         for family, tables, _ in families
         for one, table in zip(family, tables, strict=True)
     }
-    groups = tuple(_groups(gateway, told))
+    groups = tuple(_groups(gateway, replies))
     state = State(_limits(gateway), (), groups, tuple(together for *_, together in families))
     state = replace(state, nodes=tuple(_nodes(gateway, state, readings)))
     return _with_trends(gateway, Survey(state, dict(sorted(alone.items()))), readings)
@@ -97,8 +97,8 @@ def _readings(gateway: Gateway) -> dict[str, Reading]:
     cluster, own = gateway.cluster, gateway.shared(Meter).read()
     if cluster is None:
         return {model.LOCAL_NODE: own}
-    told = {node: decode(one) for node, one in cluster.measured_elsewhere(_ASK_S).items()}
-    return {cluster.node: own, **{node: reading for node, reading in told.items() if reading is not None}}
+    replies = {node: decode(one) for node, one in cluster.measured_elsewhere(_ASK_S).items()}
+    return {cluster.node: own, **{node: reading for node, reading in replies.items() if reading is not None}}
 
 
 def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
@@ -107,18 +107,20 @@ def _bound_to_all_nodes(gateway: Gateway) -> set[Name]:
         (table.key, key.parent_key) for table in gateway.catalog.listed_tables() for key in table.foreign_keys
     )
     unique = (table.key for table in gateway.catalog.listed_tables() if table.declared_global_keys)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         return linked_tables(connection).union(*kept, unique)
 
 
-def _families(catalog: model.Catalog) -> list[list[_Placed]]:
+def _colocated_sets(catalog: model.Catalog) -> list[list[_Placed]]:
     """Partition all tables into co-located sets."""
     placed = [*map(_Placed, catalog.ready_tables())]
     placed += [_Placed(one.table, one.groups) for _, one in sorted(catalog.grouped.items())]
     families: dict[tuple[object, ...], list[list[_Placed]]] = defaultdict(list)
     for one in placed:
         alike = families[one.table.strategy.kind, one.table.placements, one.groups]
-        family = next((family for family in alike if one.table.shard_key and one.is_beside(family[0])), None)
+        family = next(
+            (family for family in alike if one.table.shard_key and one.is_colocated_with(family[0])), None
+        )
         if family is None:
             alike.append([one])
         else:
@@ -129,7 +131,7 @@ def _families(catalog: model.Catalog) -> list[list[_Placed]]:
 def _measured(
     gateway: Gateway,
     family: list[_Placed],
-    uses: Mapping[Name, Sequence[Use]],
+    uses: Mapping[Name, Sequence[TableAccess]],
     sizes: Mapping[tuple[str, Name], int],
     bound: Collection[Name],
 ) -> tuple[list[_Placed], list[Table], Table]:
@@ -145,7 +147,7 @@ def _measured(
         is_changing = any(one.table.key in task.names for task in gateway.catalog.resharding.unfinished)
         is_pinned = one.table.is_pinned or one.table.key in bound
         tables.append(
-            Table(_written(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
+            Table(_sql_name(one.table), one.table.strategy.kind, tuple(shards), is_pinned, is_changing)
         )
     if len(tables) == 1:
         return family, tables, tables[0]
@@ -170,7 +172,7 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
     """
     try:
-        with gateway.estimating() as connection:
+        with gateway.statistics_connection() as connection:
             return [gateway.statistics.bytes_of(table, rows) for rows in row_counts(connection, table)]
     except Error:
         if gateway.catalog.tables.get(table.key) is table:
@@ -178,7 +180,7 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
         return [0] * table.strategy.shard_count
 
 
-def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:
+def _loaded(one: _Placed, uses: Sequence[TableAccess]) -> list[Shard]:
     strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
     if one.table.is_reference and groups:  # Each group has a copy.
         reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
@@ -187,7 +189,7 @@ def _loaded(one: _Placed, uses: Sequence[Use]) -> list[Shard]:
     return loaded_shards(strategy, numbers, uses)
 
 
-def _written(table: model.Table) -> str:
+def _sql_name(table: model.Table) -> str:
     """Return a table's name for use in a statement, quoted only where necessary."""
     parts = (table.name,) if table.schema.lower() == "main" else (table.schema, table.name)
     return ".".join(part if _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
@@ -240,12 +242,12 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
     """Record the survey's statistics, and return the survey with their trends added."""
     state = found.state
     silent = {group.name for group in state.groups if group.primary is None}
-    figures: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
+    amounts: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
     for table in (*state.tables, *found.tables.values()):
         for shard in table.shards:
-            figures[f"bytes {_figure(table, shard)}"] = None if shard.group in silent else shard.bytes
-            figures[f"load {_figure(table, shard)}"] = shard.load
-    trends = gateway.shared(Meter).note(figures)
+            amounts[f"bytes {_history_key(table, shard)}"] = None if shard.group in silent else shard.bytes
+            amounts[f"load {_history_key(table, shard)}"] = shard.load
+    trends = gateway.shared(Meter).note(amounts)
     primary = _primary(gateway) or ""
     if gateway.cluster is not None and primary != gateway.cluster.node and primary in readings:
         trends = readings[primary].trends
@@ -254,7 +256,7 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
         shards = (
             replace(shard, bytes_trend=trends.get(f"bytes {name}"), load_trend=trends.get(f"load {name}"))
             for shard in table.shards
-            for name in [_figure(table, shard)]
+            for name in [_history_key(table, shard)]
         )
         return replace(table, shards=tuple(shards))
 
@@ -263,7 +265,7 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
     return Survey(state, {name: trended(table) for name, table in found.tables.items()})
 
 
-def _figure(table: Table, shard: Shard) -> str:
+def _history_key(table: Table, shard: Shard) -> str:
     """Return the key of a shard's history. It changes with the layout, which restarts the trends."""
     place = shard.group if shard.group != HOME else shard.number
     return f"{table.name}+{len(table.beside)} {place} {shard.parts}/{len(table.shards)}"

@@ -9,14 +9,14 @@ from typing import TYPE_CHECKING
 from ...storage import duck
 from ...types import Row
 from ...version import __version__
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 
 def _version(gateway: Gateway) -> Sequence[Row]:
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         ((duckdb_version,),) = duck.rows(connection, "SELECT system.main.version()")
     return [(__version__, duckdb_version, platform.python_version(), gateway.catalog.version)]
 
@@ -62,10 +62,10 @@ TABLES = (
         "version",
         "Version information, one row.",
         (
-            Shown("duckraft", "VARCHAR", "duckraft version"),
-            Shown("duckdb", "VARCHAR", "DuckDB version"),
-            Shown("python", "VARCHAR", "Python version"),
-            Shown("catalog", "BIGINT", "catalog version, incremented by each DDL change"),
+            SystemColumn("duckraft", "VARCHAR", "duckraft version"),
+            SystemColumn("duckdb", "VARCHAR", "DuckDB version"),
+            SystemColumn("python", "VARCHAR", "Python version"),
+            SystemColumn("catalog", "BIGINT", "catalog version, incremented by each DDL change"),
         ),
         _version,
     ),
@@ -73,13 +73,13 @@ TABLES = (
         "databases",
         "The open database, one row.",
         (
-            Shown("name", "VARCHAR", "name that clients connect to"),
-            Shown("path", "VARCHAR", "data directory; `NULL` if in-memory"),
-            Shown("database_id", "VARCHAR", "identifier stored in its files"),
-            Shown("shards", "BIGINT", "shard count, including the reference shard"),
-            Shown("tables", "BIGINT", "table count"),
-            Shown("sessions", "BIGINT", "open sessions"),
-            Shown("file_bytes", "BIGINT", "size of the shard files; `NULL` if in-memory"),
+            SystemColumn("name", "VARCHAR", "name that clients connect to"),
+            SystemColumn("path", "VARCHAR", "data directory; `NULL` if in-memory"),
+            SystemColumn("database_id", "VARCHAR", "identifier stored in its files"),
+            SystemColumn("shards", "BIGINT", "shard count, including the reference shard"),
+            SystemColumn("tables", "BIGINT", "table count"),
+            SystemColumn("sessions", "BIGINT", "open sessions"),
+            SystemColumn("file_bytes", "BIGINT", "size of the shard files; `NULL` if in-memory"),
         ),
         _databases,
     ),
@@ -87,8 +87,8 @@ TABLES = (
         "lists",
         "Object counts, one row per kind.",
         (
-            Shown("list", "VARCHAR", "kind of object, usually a `SHOW` keyword"),
-            Shown("items", "BIGINT", "count"),
+            SystemColumn("list", "VARCHAR", "kind of object, usually a `SHOW` keyword"),
+            SystemColumn("items", "BIGINT", "count"),
         ),
         _lists,
     ),

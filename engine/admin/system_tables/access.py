@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -46,8 +46,8 @@ def _grants(gateway: Gateway) -> Sequence[Row]:
     on_objects = [
         (name, right, kind, schema, known)
         for (kind, schema, known), granted in sorted(access.grants.items())
-        for name, rights in sorted(granted.items())
-        for right in sorted(rights)
+        for name, privileges in sorted(granted.items())
+        for right in sorted(privileges)
     ]
     owned = [
         (owner, "OWNER", kind, schema, known)
@@ -96,18 +96,18 @@ TABLES = (
         "users",
         "Users and roles.",
         (
-            Shown("user_name", "VARCHAR", "role name"),
-            Shown("can_login", "BOOLEAN", "true for users"),
-            Shown("is_superuser", "BOOLEAN", "whether it is a superuser"),
-            Shown("has_password", "BOOLEAN", "whether a password is set"),
-            Shown("connection_limit", "BIGINT", "maximum sessions; `NULL`: no limit"),
-            Shown("valid_until", "TIMESTAMPTZ", "login expiry; `NULL`: never"),
-            Shown("member_of", "VARCHAR[]", "roles it inherits privileges from"),
-            Shown("system_rights", "VARCHAR[]", "privileges granted `ON SYSTEM`"),
-            Shown("settings", "VARCHAR[]", "session defaults, as `name=value`"),
-            Shown("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
-            Shown("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
-            Shown("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
+            SystemColumn("user_name", "VARCHAR", "role name"),
+            SystemColumn("can_login", "BOOLEAN", "true for users"),
+            SystemColumn("is_superuser", "BOOLEAN", "whether it is a superuser"),
+            SystemColumn("has_password", "BOOLEAN", "whether a password is set"),
+            SystemColumn("connection_limit", "BIGINT", "maximum sessions; `NULL`: no limit"),
+            SystemColumn("valid_until", "TIMESTAMPTZ", "login expiry; `NULL`: never"),
+            SystemColumn("member_of", "VARCHAR[]", "roles it inherits privileges from"),
+            SystemColumn("system_rights", "VARCHAR[]", "privileges granted `ON SYSTEM`"),
+            SystemColumn("settings", "VARCHAR[]", "session defaults, as `name=value`"),
+            SystemColumn("statement_limit_ms", "BIGINT", "`STATEMENT LIMIT`; `NULL`: none"),
+            SystemColumn("concurrency_limit", "BIGINT", "`CONCURRENCY LIMIT`; `NULL`: none"),
+            SystemColumn("priority", "VARCHAR", "`low`, `normal` or `high`; `NULL`: inherited"),
         ),
         _users,
     ),
@@ -115,15 +115,15 @@ TABLES = (
         "grants",
         "Privileges and ownership, one row per grant or owner.",
         (
-            Shown("grantee", "VARCHAR", "role, or `public`"),
-            Shown("granted", "VARCHAR", "privilege, or `OWNER`"),
-            Shown(
+            SystemColumn("grantee", "VARCHAR", "role, or `public`"),
+            SystemColumn("granted", "VARCHAR", "privilege, or `OWNER`"),
+            SystemColumn(
                 "object_kind",
                 "VARCHAR",
                 "`SYSTEM`, `RELATION` (table, view, sequence), `COLUMN name`, `SCHEMA`, `MACRO`, `TYPE`",
             ),
-            Shown("object_schema", "VARCHAR", "object; `NULL` for `SYSTEM`"),
-            Shown("object_name", "VARCHAR", "object; `NULL` for `SYSTEM`"),
+            SystemColumn("object_schema", "VARCHAR", "object; `NULL` for `SYSTEM`"),
+            SystemColumn("object_name", "VARCHAR", "object; `NULL` for `SYSTEM`"),
         ),
         _grants,
     ),
@@ -131,16 +131,16 @@ TABLES = (
         "policies",
         "Row-level security policies.",
         (
-            Shown("table_schema", "VARCHAR", "table"),
-            Shown("table_name", "VARCHAR", "table"),
-            Shown("is_enabled", "BOOLEAN", "whether the table's policies apply"),
-            Shown("is_forced", "BOOLEAN", "whether they also apply to its owner"),
-            Shown("policy_name", "VARCHAR", "name"),
-            Shown("command", "VARCHAR", "`ALL`, `SELECT`, `INSERT`, `UPDATE` or `DELETE`"),
-            Shown("is_permissive", "BOOLEAN", "false if restrictive"),
-            Shown("roles", "VARCHAR[]", "roles, or `public`"),
-            Shown("using_condition", "VARCHAR", "condition on existing rows"),
-            Shown("check_condition", "VARCHAR", "condition on new rows"),
+            SystemColumn("table_schema", "VARCHAR", "table"),
+            SystemColumn("table_name", "VARCHAR", "table"),
+            SystemColumn("is_enabled", "BOOLEAN", "whether the table's policies apply"),
+            SystemColumn("is_forced", "BOOLEAN", "whether they also apply to its owner"),
+            SystemColumn("policy_name", "VARCHAR", "name"),
+            SystemColumn("command", "VARCHAR", "`ALL`, `SELECT`, `INSERT`, `UPDATE` or `DELETE`"),
+            SystemColumn("is_permissive", "BOOLEAN", "false if restrictive"),
+            SystemColumn("roles", "VARCHAR[]", "roles, or `public`"),
+            SystemColumn("using_condition", "VARCHAR", "condition on existing rows"),
+            SystemColumn("check_condition", "VARCHAR", "condition on new rows"),
         ),
         _policies,
     ),
@@ -148,15 +148,15 @@ TABLES = (
         "audit",
         "Recent audit log entries (admin statements, logins, denials), oldest first.",
         (
-            Shown("happened_at", "TIMESTAMPTZ", "event time"),
-            Shown("event", "VARCHAR", "`statement`, `log-in` or `refused`"),
-            Shown("user_name", "VARCHAR", "user; `NULL` without users"),
-            Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `http`"),
-            Shown("address", "VARCHAR", "client address"),
-            Shown("application", "VARCHAR", "application name"),
-            Shown("session", "VARCHAR", "session ID"),
-            Shown("statement", "VARCHAR", "SQL text, with passwords masked"),
-            Shown("outcome", "VARCHAR", "SQLSTATE; `00000` for success"),
+            SystemColumn("happened_at", "TIMESTAMPTZ", "event time"),
+            SystemColumn("event", "VARCHAR", "`statement`, `log-in` or `refused`"),
+            SystemColumn("user_name", "VARCHAR", "user; `NULL` without users"),
+            SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines`, `quack` or `http`"),
+            SystemColumn("address", "VARCHAR", "client address"),
+            SystemColumn("application", "VARCHAR", "application name"),
+            SystemColumn("session", "VARCHAR", "session ID"),
+            SystemColumn("statement", "VARCHAR", "SQL text, with passwords masked"),
+            SystemColumn("outcome", "VARCHAR", "SQLSTATE; `00000` for success"),
         ),
         _audit,
     ),

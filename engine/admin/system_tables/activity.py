@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 from ...consensus.coordination.locks import LeasedLock, held_locks
 from ...gateway.services.sessions import Member
 from ...transactions.deadlock import Deadlock, Wait
+from ...transactions.lock_manager import key_text, mode_text, resource_text
 from ...transactions.locks import LockInfo, Mode, Resource
 from ...transactions.transaction import State, Transaction
-from ...transactions.waiting import key_text, mode_text, resource_text
 from ...types import Row
-from .table import Shown, SystemTable, time_of
+from .table import SystemColumn, SystemTable, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -139,28 +139,28 @@ TABLES = (
         "transactions",
         "Open transactions and running queries.",
         (
-            Shown(
+            SystemColumn(
                 "transaction",
                 "VARCHAR",
                 "transaction ID, ascending; `NULL` for a query without one",
             ),
-            Shown(
+            SystemColumn(
                 "session",
                 "VARCHAR",
                 "session ID (`east: s7` in a replication group), or `prepared` and a name",
             ),
-            Shown(
+            SystemColumn(
                 "state",
                 "VARCHAR",
                 "`active`, `waiting` for a lock, `idle`, `failed`, `committing`, `prepared`, `in doubt`",
             ),
-            Shown("isolation", "VARCHAR", "isolation level"),
-            Shown("read_only", "BOOLEAN", "whether it is read-only"),
-            Shown("begun_at", "TIMESTAMPTZ", "start time"),
-            Shown("shards", "INTEGER[]", "database shards written"),
-            Shown("waits_for", "VARCHAR", "lock being awaited"),
-            Shown("blocked_by", "VARCHAR[]", "lock holders"),
-            Shown("statement", "VARCHAR", "current or last statement"),
+            SystemColumn("isolation", "VARCHAR", "isolation level"),
+            SystemColumn("read_only", "BOOLEAN", "whether it is read-only"),
+            SystemColumn("begun_at", "TIMESTAMPTZ", "start time"),
+            SystemColumn("shards", "INTEGER[]", "database shards written"),
+            SystemColumn("waits_for", "VARCHAR", "lock being awaited"),
+            SystemColumn("blocked_by", "VARCHAR[]", "lock holders"),
+            SystemColumn("statement", "VARCHAR", "current or last statement"),
         ),
         _transaction_rows,
         in_groups=True,
@@ -169,23 +169,23 @@ TABLES = (
         "locks",
         "Held and awaited locks.",
         (
-            Shown("owner", "VARCHAR", "transaction, or session for session-level locks"),
-            Shown("session", "VARCHAR", "session ID (`east: s7` in a replication group)"),
-            Shown(
+            SystemColumn("owner", "VARCHAR", "transaction, or session for session-level locks"),
+            SystemColumn("session", "VARCHAR", "session ID (`east: s7` in a replication group)"),
+            SystemColumn(
                 "kind",
                 "VARCHAR",
                 "`catalog`, `definitions` (running or uncommitted DDL), `relation` (a table, against DDL), "
                 "`rows` (of a shard), `key`, `keys` (foreign key targets), `unique` (unique key values), `advisory`",
             ),
-            Shown("table_schema", "VARCHAR", "locked table"),
-            Shown("table_name", "VARCHAR", "locked table"),
-            Shown("shard", "INTEGER", "database shard"),
-            Shown("key", "VARCHAR", "shard key or resource name"),
-            Shown("mode", "VARCHAR", "`EXCLUSIVE`, `SHARED` or an intention mode"),
-            Shown("granted", "BOOLEAN", "whether it is held"),
-            Shown("since", "TIMESTAMPTZ", "time granted or requested"),
-            Shown("blocked_by", "VARCHAR[]", "blocking owners"),
-            Shown("token", "BIGINT", "token of a lock with a TTL, which has no session"),
+            SystemColumn("table_schema", "VARCHAR", "locked table"),
+            SystemColumn("table_name", "VARCHAR", "locked table"),
+            SystemColumn("shard", "INTEGER", "database shard"),
+            SystemColumn("key", "VARCHAR", "shard key or resource name"),
+            SystemColumn("mode", "VARCHAR", "`EXCLUSIVE`, `SHARED` or an intention mode"),
+            SystemColumn("granted", "BOOLEAN", "whether it is held"),
+            SystemColumn("since", "TIMESTAMPTZ", "time granted or requested"),
+            SystemColumn("blocked_by", "VARCHAR[]", "blocking owners"),
+            SystemColumn("token", "BIGINT", "token of a lock with a TTL, which has no session"),
         ),
         _lock_rows,
         in_groups=True,
@@ -194,13 +194,13 @@ TABLES = (
         "deadlocks",
         "The last 64 deadlocks, one row per transaction in the cycle.",
         (
-            Shown("happened_at", "TIMESTAMPTZ", "time resolved"),
-            Shown("transaction", "VARCHAR", "transaction ID"),
-            Shown("victim", "BOOLEAN", "whether it was rolled back"),
-            Shown("waited_for", "VARCHAR", "awaited lock and mode"),
-            Shown("mode", "VARCHAR", "awaited lock and mode"),
-            Shown("blocked_by", "VARCHAR", "lock holder"),
-            Shown("statement", "VARCHAR", "statement it was running"),
+            SystemColumn("happened_at", "TIMESTAMPTZ", "time resolved"),
+            SystemColumn("transaction", "VARCHAR", "transaction ID"),
+            SystemColumn("victim", "BOOLEAN", "whether it was rolled back"),
+            SystemColumn("waited_for", "VARCHAR", "awaited lock and mode"),
+            SystemColumn("mode", "VARCHAR", "awaited lock and mode"),
+            SystemColumn("blocked_by", "VARCHAR", "lock holder"),
+            SystemColumn("statement", "VARCHAR", "statement it was running"),
         ),
         _deadlock_rows,
     ),

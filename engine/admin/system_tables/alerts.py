@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...monitoring.alerts.states import VALUE, State
 from ...types import Row
-from .table import Shown, SystemTable, time_of
+from .table import SystemColumn, SystemTable, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -49,24 +49,24 @@ TABLES = (
         "alerts",
         "Alert rules and their states, firing alerts first.",
         (
-            Shown("name", "VARCHAR", "rule name"),
-            Shown("level", "VARCHAR", "`info`, `warning`, `error` or `critical`"),
-            Shown(
+            SystemColumn("name", "VARCHAR", "rule name"),
+            SystemColumn("level", "VARCHAR", "`info`, `warning`, `error` or `critical`"),
+            SystemColumn(
                 "state",
                 "VARCHAR",
                 "`ok`, `pending` (not yet true for `for_s`), `firing`, `failing` (cannot be evaluated); "
                 "initially `NULL`",
             ),
-            Shown("since", "TIMESTAMPTZ", "time of the last state change"),
-            Shown("value", "VARCHAR", "last value compared"),
-            Shown("message", "VARCHAR", "alert text or evaluation error"),
-            Shown("for_s", "DOUBLE", "how long the condition must be true"),
-            Shown(
+            SystemColumn("since", "TIMESTAMPTZ", "time of the last state change"),
+            SystemColumn("value", "VARCHAR", "last value compared"),
+            SystemColumn("message", "VARCHAR", "alert text or evaluation error"),
+            SystemColumn("for_s", "DOUBLE", "how long the condition must be true"),
+            SystemColumn(
                 "silenced_until",
                 "TIMESTAMPTZ",
                 "end of the silence",
             ),
-            Shown("condition", "VARCHAR", "SQL condition"),
+            SystemColumn("condition", "VARCHAR", "SQL condition"),
         ),
         _alerts,
     ),
@@ -74,17 +74,17 @@ TABLES = (
         "alert_history",
         "Alerts sent, oldest first.",
         (
-            Shown("happened_at", "TIMESTAMPTZ", "event time"),
-            Shown("name", "VARCHAR", "rule name"),
-            Shown("level", "VARCHAR", "level at the time"),
-            Shown(
+            SystemColumn("happened_at", "TIMESTAMPTZ", "event time"),
+            SystemColumn("name", "VARCHAR", "rule name"),
+            SystemColumn("level", "VARCHAR", "level at the time"),
+            SystemColumn(
                 "event",
                 "VARCHAR",
                 "`fired`, `resolved`, `failed` (cannot be evaluated), `test` (`TEST ALERT`) or `undelivered` "
                 "(webhook failed)",
             ),
-            Shown("value", "VARCHAR", "value compared"),
-            Shown("message", "VARCHAR", "text sent"),
+            SystemColumn("value", "VARCHAR", "value compared"),
+            SystemColumn("message", "VARCHAR", "text sent"),
         ),
         _history,
     ),

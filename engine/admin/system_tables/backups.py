@@ -7,7 +7,7 @@ from dataclasses import astuple
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -25,17 +25,17 @@ ARCHIVE = SystemTable(
     "archive",
     "Status of the [archive](backups.md), one row; empty without an archive.",
     (
-        Shown("location", "VARCHAR", "directory or URL"),
-        Shown("state", "VARCHAR", "`sending` or `failing` on the primary, otherwise `standing by`"),
-        Shown("archived_until", "TIMESTAMPTZ", "all commits up to this time are archived"),
-        Shown("lag_s", "DOUBLE", "age of the oldest unarchived commit"),
-        Shown("waiting_bytes", "BIGINT", "local WAL waiting to be archived"),
-        Shown("last_backup_at", "TIMESTAMPTZ", "end of the latest base backup"),
-        Shown("next_backup_at", "TIMESTAMPTZ", "when the next base backup is due"),
-        Shown("gaps", "BIGINT", "WAL gaps since the latest base backup"),
-        Shown("position", "BIGINT", "position of the last archived commit"),
-        Shown("timeline", "VARCHAR", "archive folder this database writes to"),
-        Shown("error", "VARCHAR", "current error"),
+        SystemColumn("location", "VARCHAR", "directory or URL"),
+        SystemColumn("state", "VARCHAR", "`sending` or `failing` on the primary, otherwise `standing by`"),
+        SystemColumn("archived_until", "TIMESTAMPTZ", "all commits up to this time are archived"),
+        SystemColumn("lag_s", "DOUBLE", "age of the oldest unarchived commit"),
+        SystemColumn("waiting_bytes", "BIGINT", "local WAL waiting to be archived"),
+        SystemColumn("last_backup_at", "TIMESTAMPTZ", "end of the latest base backup"),
+        SystemColumn("next_backup_at", "TIMESTAMPTZ", "when the next base backup is due"),
+        SystemColumn("gaps", "BIGINT", "WAL gaps since the latest base backup"),
+        SystemColumn("position", "BIGINT", "position of the last archived commit"),
+        SystemColumn("timeline", "VARCHAR", "archive folder this database writes to"),
+        SystemColumn("error", "VARCHAR", "current error"),
     ),
     _archive,
 )
@@ -43,13 +43,13 @@ BACKUPS = SystemTable(
     "backups",
     "Base backups and their recovery windows, read from the [archive](backups.md).",
     (
-        Shown("backup", "VARCHAR", "backup name"),
-        Shown("restores_from", "TIMESTAMPTZ", "end of the backup"),
-        Shown("restores_until", "TIMESTAMPTZ", "end of the continuous WAL after it"),
-        Shown("size_bytes", "BIGINT", "size when restored"),
-        Shown("new_bytes", "BIGINT", "bytes not shared with the previous backup"),
-        Shown("version", "VARCHAR", "duckraft version"),
-        Shown("timeline", "VARCHAR", "archive folder"),
+        SystemColumn("backup", "VARCHAR", "backup name"),
+        SystemColumn("restores_from", "TIMESTAMPTZ", "end of the backup"),
+        SystemColumn("restores_until", "TIMESTAMPTZ", "end of the continuous WAL after it"),
+        SystemColumn("size_bytes", "BIGINT", "size when restored"),
+        SystemColumn("new_bytes", "BIGINT", "bytes not shared with the previous backup"),
+        SystemColumn("version", "VARCHAR", "duckraft version"),
+        SystemColumn("timeline", "VARCHAR", "archive folder"),
     ),
     _backups,
     is_remote=True,

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -80,8 +80,8 @@ def _daily(trend: float | None) -> int | None:
 
 
 _RATES = (
-    Shown("reads_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
-    Shown("writes_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
+    SystemColumn("reads_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
+    SystemColumn("writes_per_s", "DOUBLE", "statement rate, sampled over the last minute"),
 )
 
 TABLES = (
@@ -89,17 +89,17 @@ TABLES = (
         "advice",
         "Recommended shard splits and moves, and capacity forecasts, most urgent first.",
         (
-            Shown(
+            SystemColumn(
                 "kind",
                 "VARCHAR",
                 "`leaving node`, `zones`, `uneven nodes`, `spare group`, `share of a group`, `busy shard`, "
                 "`large shard` or `forecast`",
             ),
-            Shown("about", "VARCHAR", "node, group, table or shard"),
-            Shown("what", "VARCHAR", "recommended action"),
-            Shown("why", "VARCHAR", "reason"),
-            Shown("statement", "VARCHAR", "SQL for the action, if any"),
-            Shown("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it now"),
+            SystemColumn("about", "VARCHAR", "node, group, table or shard"),
+            SystemColumn("what", "VARCHAR", "recommended action"),
+            SystemColumn("why", "VARCHAR", "reason"),
+            SystemColumn("statement", "VARCHAR", "SQL for the action, if any"),
+            SystemColumn("is_automatic", "BOOLEAN", "whether `balancing = 'on'` would run it now"),
         ),
         _advice,
     ),
@@ -107,14 +107,14 @@ TABLES = (
         "shard_load",
         "Size and cluster-wide load of each table shard.",
         (
-            Shown("table_schema", "VARCHAR", "table"),
-            Shown("table_name", "VARCHAR", "table"),
-            Shown("shard", "INTEGER", "shard number in the table"),
-            Shown("group_name", "VARCHAR", "replication group; `NULL` if on all nodes"),
-            Shown("bytes", "BIGINT", "as in `shards`"),
-            Shown("bytes_per_day", "BIGINT", "growth rate; `NULL` without a trend"),
+            SystemColumn("table_schema", "VARCHAR", "table"),
+            SystemColumn("table_name", "VARCHAR", "table"),
+            SystemColumn("shard", "INTEGER", "shard number in the table"),
+            SystemColumn("group_name", "VARCHAR", "replication group; `NULL` if on all nodes"),
+            SystemColumn("bytes", "BIGINT", "as in `shards`"),
+            SystemColumn("bytes_per_day", "BIGINT", "growth rate; `NULL` without a trend"),
             *_RATES,
-            Shown("middle_key", "VARCHAR", "median accessed key, for `RANGE`"),
+            SystemColumn("middle_key", "VARCHAR", "median accessed key, for `RANGE`"),
         ),
         _shard_load,
     ),
@@ -122,13 +122,13 @@ TABLES = (
         "node_load",
         "Size and load of each node. A group's load is attributed to its primary.",
         (
-            Shown("node", "VARCHAR", "node name"),
-            Shown("groups", "VARCHAR[]", "groups it hosts"),
-            Shown("primary_of", "VARCHAR[]", "groups it is the primary of"),
+            SystemColumn("node", "VARCHAR", "node name"),
+            SystemColumn("groups", "VARCHAR[]", "groups it hosts"),
+            SystemColumn("primary_of", "VARCHAR[]", "groups it is the primary of"),
             *_RATES,
-            Shown("bytes", "BIGINT", "total size of its shards, as in `shards`"),
-            Shown("free_bytes", "BIGINT", "free disk space"),
-            Shown("free_bytes_per_day", "BIGINT", "change in free space; `NULL` without a trend"),
+            SystemColumn("bytes", "BIGINT", "total size of its shards, as in `shards`"),
+            SystemColumn("free_bytes", "BIGINT", "free disk space"),
+            SystemColumn("free_bytes_per_day", "BIGINT", "change in free space; `NULL` without a trend"),
         ),
         _node_load,
     ),

@@ -14,8 +14,8 @@ from ...storage import duck
 from ...types import Row
 from ...version import __version__
 from ..measurements.group_replicas import group_replicas
-from ..measurements.machine import ailments_of_machine
-from .table import Shown, SystemTable, rounded, time_of
+from ..measurements.machine import host_health_problems
+from .table import SystemColumn, SystemTable, rounded, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -24,9 +24,9 @@ if TYPE_CHECKING:
 
 def _nodes(gateway: Gateway) -> Sequence[Row]:
     if gateway.cluster is None:
-        ailments = ailments_of_machine(gateway)
-        health = max(0, 100 - sum(cost for cost, _ in ailments))
-        why = ", ".join(what for _, what in ailments) or None
+        problems = host_health_problems(gateway)
+        health = max(0, 100 - sum(cost for cost, _ in problems))
+        why = ", ".join(what for _, what in problems) or None
         itself = (__version__, health, None, None, duck.VERSION, False, why, why)
         return [(LOCAL_NODE, "primary", "up", False, None, None, *itself)]
     return [
@@ -91,15 +91,15 @@ def _replication(gateway: Gateway) -> Sequence[Row]:
             None if primary is None else primary.position,
             len(others),
             sum(one.in_sync for one in others),
-            _most([one.lag_entries for one in others]),
-            rounded(_most([one.lag_s for one in others])),
+            _max_lag([one.lag_entries for one in others]),
+            rounded(_max_lag([one.lag_s for one in others])),
             gateway.cluster.has_quorum and without_primary_s is None,
             rounded(without_primary_s),
         )
     ]
 
 
-def _most(lags: Sequence[float | None]) -> float | None:
+def _max_lag(lags: Sequence[float | None]) -> float | None:
     """Return the maximum lag, or None if the list is empty or any lag is unknown."""
     known = [lag for lag in lags if lag is not None]
     return max(known) if known and len(known) == len(lags) else None
@@ -128,32 +128,32 @@ def _settings(gateway: Gateway) -> Sequence[Row]:
 
 
 _NODE = (
-    Shown("node", "VARCHAR", "node name; `local` without a cluster"),
-    Shown("role", "VARCHAR", "`primary` or `replica`"),
-    Shown(
+    SystemColumn("node", "VARCHAR", "node name; `local` without a cluster"),
+    SystemColumn("role", "VARCHAR", "`primary` or `replica`"),
+    SystemColumn(
         "status",
         "VARCHAR",
         "`up`, `draining` (see `DRAIN NODE`), `joining` (copying the database) or `down`",
     ),
-    Shown(
+    SystemColumn(
         "is_leader",
         "BOOLEAN",
         "whether it leads the coordination store (not always the primary)",
     ),
-    Shown("address", "VARCHAR", "address for other nodes"),
-    Shown("zone", "VARCHAR", "zone, if configured"),
-    Shown("version", "VARCHAR", "duckraft version"),
-    Shown("health", "INTEGER", "0 (unusable) to 100; `NULL` while joining"),
-    Shown("recovery", "VARCHAR", "recovery strategy; see `ALTER NODE`"),
-    Shown("clock_ahead_s", "DOUBLE", "clock offset from the queried node"),
-    Shown("duckdb", "VARCHAR", "DuckDB version"),
-    Shown(
+    SystemColumn("address", "VARCHAR", "address for other nodes"),
+    SystemColumn("zone", "VARCHAR", "zone, if configured"),
+    SystemColumn("version", "VARCHAR", "duckraft version"),
+    SystemColumn("health", "INTEGER", "0 (unusable) to 100; `NULL` while joining"),
+    SystemColumn("recovery", "VARCHAR", "recovery strategy; see `ALTER NODE`"),
+    SystemColumn("clock_ahead_s", "DOUBLE", "clock offset from the queried node"),
+    SystemColumn("duckdb", "VARCHAR", "DuckDB version"),
+    SystemColumn(
         "is_drained",
         "BOOLEAN",
         "whether it is drained, and so may be down without an alert",
     ),
-    Shown("ailments", "VARCHAR", "same as `health_problems`"),
-    Shown("health_problems", "VARCHAR", "problems that lower its health, such as low disk space"),
+    SystemColumn("ailments", "VARCHAR", "same as `health_problems`"),
+    SystemColumn("health_problems", "VARCHAR", "problems that lower its health, such as low disk space"),
 )
 
 TABLES = (
@@ -176,19 +176,21 @@ TABLES = (
         "replicas",
         "Replicas of the database, one per node; empty without a cluster.",
         (
-            Shown("node", "VARCHAR", "node name"),
-            Shown(
+            SystemColumn("node", "VARCHAR", "node name"),
+            SystemColumn(
                 "role",
                 "VARCHAR",
                 "`primary`, `replica`, `learner` (catching up, not yet voting) or `unknown`",
             ),
-            Shown("is_present", "BOOLEAN", "whether the node is reachable"),
-            Shown("in_sync", "BOOLEAN", "whether commits wait for it when `replication_mode` is `sync`"),
-            Shown("position", "BIGINT", "last Raft log entry received"),
-            Shown("applied", "BIGINT", "last entry visible to reads; `NULL` if unknown"),
-            Shown("lag_entries", "BIGINT", "replication lag in log entries"),
-            Shown("lag_bytes", "BIGINT", "lag in bytes"),
-            Shown("lag_s", "DOUBLE", "age of the oldest missing entry"),
+            SystemColumn("is_present", "BOOLEAN", "whether the node is reachable"),
+            SystemColumn(
+                "in_sync", "BOOLEAN", "whether commits wait for it when `replication_mode` is `sync`"
+            ),
+            SystemColumn("position", "BIGINT", "last Raft log entry received"),
+            SystemColumn("applied", "BIGINT", "last entry visible to reads; `NULL` if unknown"),
+            SystemColumn("lag_entries", "BIGINT", "replication lag in log entries"),
+            SystemColumn("lag_bytes", "BIGINT", "lag in bytes"),
+            SystemColumn("lag_s", "DOUBLE", "age of the oldest missing entry"),
         ),
         _replicas,
     ),
@@ -196,20 +198,20 @@ TABLES = (
         "replication",
         "Replication summary, one row; empty without a cluster.",
         (
-            Shown("mode", "VARCHAR", "current `replication_mode`"),
-            Shown("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
-            Shown("position", "BIGINT", "last entry in the primary's Raft log"),
-            Shown("replicas", "BIGINT", "replica count"),
-            Shown("in_sync", "BIGINT", "replicas in sync"),
-            Shown("most_lag_entries", "BIGINT", "maximum replication lag; `NULL` if unknown"),
-            Shown("most_lag_s", "DOUBLE", "maximum replication lag; `NULL` if unknown"),
-            Shown(
+            SystemColumn("mode", "VARCHAR", "current `replication_mode`"),
+            SystemColumn("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
+            SystemColumn("position", "BIGINT", "last entry in the primary's Raft log"),
+            SystemColumn("replicas", "BIGINT", "replica count"),
+            SystemColumn("in_sync", "BIGINT", "replicas in sync"),
+            SystemColumn("most_lag_entries", "BIGINT", "maximum replication lag; `NULL` if unknown"),
+            SystemColumn("most_lag_s", "DOUBLE", "maximum replication lag; `NULL` if unknown"),
+            SystemColumn(
                 "has_quorum",
                 "BOOLEAN",
                 "whether a majority of voters is reachable, has disk space and can elect a primary, as "
                 "writes require",
             ),
-            Shown(
+            SystemColumn(
                 "without_primary_s",
                 "DOUBLE",
                 "time without a primary, once longer than an election",
@@ -221,10 +223,10 @@ TABLES = (
         "groups",
         "Replication groups, by name; see `CREATE REPLICATION GROUP`.",
         (
-            Shown("group_name", "VARCHAR", "group name"),
-            Shown("nodes", "VARCHAR[]", "member nodes"),
-            Shown("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
-            Shown("present_nodes", "VARCHAR[]", "members that are reachable and have joined"),
+            SystemColumn("group_name", "VARCHAR", "group name"),
+            SystemColumn("nodes", "VARCHAR[]", "member nodes"),
+            SystemColumn("primary_node", "VARCHAR", "primary; `NULL` if there is none"),
+            SystemColumn("present_nodes", "VARCHAR[]", "members that are reachable and have joined"),
         ),
         _groups,
     ),
@@ -232,16 +234,16 @@ TABLES = (
         "group_replicas",
         "Replicas of each group that has a primary.",
         (
-            Shown("group_name", "VARCHAR", "group name"),
-            Shown("node", "VARCHAR", "node name"),
-            Shown("role", "VARCHAR", "as in `replicas`"),
-            Shown("is_present", "BOOLEAN", "as in `replicas`"),
-            Shown("in_sync", "BOOLEAN", "as in `replicas`"),
-            Shown("lag_bytes", "BIGINT", "as in `replicas`"),
-            Shown("lag_s", "DOUBLE", "as in `replicas`"),
-            Shown("health", "INTEGER", "as in `nodes`"),
-            Shown("ailments", "VARCHAR", "as in `nodes`"),
-            Shown("health_problems", "VARCHAR", "as in `nodes`"),
+            SystemColumn("group_name", "VARCHAR", "group name"),
+            SystemColumn("node", "VARCHAR", "node name"),
+            SystemColumn("role", "VARCHAR", "as in `replicas`"),
+            SystemColumn("is_present", "BOOLEAN", "as in `replicas`"),
+            SystemColumn("in_sync", "BOOLEAN", "as in `replicas`"),
+            SystemColumn("lag_bytes", "BIGINT", "as in `replicas`"),
+            SystemColumn("lag_s", "DOUBLE", "as in `replicas`"),
+            SystemColumn("health", "INTEGER", "as in `nodes`"),
+            SystemColumn("ailments", "VARCHAR", "as in `nodes`"),
+            SystemColumn("health_problems", "VARCHAR", "as in `nodes`"),
         ),
         lambda gateway: [(*one, one.ailments) for one in group_replicas(gateway)],
     ),
@@ -249,15 +251,15 @@ TABLES = (
         "events",
         "Cluster events, oldest first; empty without a cluster.",
         (
-            Shown("happened_at", "TIMESTAMPTZ", "time seen by this node"),
-            Shown(
+            SystemColumn("happened_at", "TIMESTAMPTZ", "time seen by this node"),
+            SystemColumn(
                 "event",
                 "VARCHAR",
                 "`primary` (elected or back), `no_primary` (none for a second), `joined`, `removed`, `lost`, "
                 "`present`, `unwell`, `well`",
             ),
-            Shown("node", "VARCHAR", "affected node"),
-            Shown("message", "VARCHAR", "description"),
+            SystemColumn("node", "VARCHAR", "affected node"),
+            SystemColumn("message", "VARCHAR", "description"),
         ),
         _events,
     ),
@@ -265,11 +267,11 @@ TABLES = (
         "cluster_settings",
         "Cluster-wide settings; empty without a cluster.",
         (
-            Shown("name", "VARCHAR", "name for `SET CLUSTER`"),
-            Shown("value", "VARCHAR", "value, with secrets masked"),
-            Shown("default_value", "VARCHAR", "default"),
-            Shown("takes", "VARCHAR", "allowed values"),
-            Shown("description", "VARCHAR", "description"),
+            SystemColumn("name", "VARCHAR", "name for `SET CLUSTER`"),
+            SystemColumn("value", "VARCHAR", "value, with secrets masked"),
+            SystemColumn("default_value", "VARCHAR", "default"),
+            SystemColumn("takes", "VARCHAR", "allowed values"),
+            SystemColumn("description", "VARCHAR", "description"),
         ),
         _settings,
     ),

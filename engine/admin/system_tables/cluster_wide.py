@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 from ...catalog.model import LOCAL_NODE
 from ...errors import Error
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 PREFIX = "all_"
 
-OF_A_NODE = (
+PER_NODE_TABLES = (
     *("version", "databases", "state", "stats", "pools", "sessions", "transactions", "locks", "deadlocks"),
     *("statements", "statements_window", "slow_queries", "metrics", "audit"),
     *("events", "alerts", "alert_history", "archive", "certificates"),
@@ -32,17 +32,17 @@ _TIMEOUT_S = 0.5
 """The timeout is short because other system tables cannot be read meanwhile."""
 
 _WHERE = (
-    Shown("node", "VARCHAR", "reporting node"),
-    Shown("node_error", "VARCHAR", "why the node did not respond; its other columns are then empty"),
+    SystemColumn("node", "VARCHAR", "reporting node"),
+    SystemColumn("node_error", "VARCHAR", "why the node did not respond; its other columns are then empty"),
 )
 
 
 def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
     """Derive the cluster-wide tables from the per-node tables in `known`."""
-    return [_table(known[name]) for name in OF_A_NODE]
+    return [_table(known[name]) for name in PER_NODE_TABLES]
 
 
-def _columns(table: SystemTable) -> tuple[Shown, ...]:
+def _columns(table: SystemTable) -> tuple[SystemColumn, ...]:
     # The node that an event concerns needs another column name than the node that reports it.
     return tuple(
         replace(column, name="about_node") if column.name == "node" else column for column in table.columns
@@ -63,10 +63,10 @@ def _rows(here: SystemTable, gateway: Gateway) -> Sequence[Row]:
     node = LOCAL_NODE if cluster is None else cluster.node
     found: list[Row] = [(node, None, *row) for row in here.contents(gateway)]
     elsewhere = {} if cluster is None else cluster.rows_elsewhere(here.name, _TIMEOUT_S)
-    for other, told in sorted(elsewhere.items()):
-        if isinstance(told, Error):
-            found.append((other, told.message, *[None] * width))
+    for other, reply in sorted(elsewhere.items()):
+        if isinstance(reply, Error):
+            found.append((other, reply.message, *[None] * width))
         else:
             # A node of another version may have more columns, or fewer.
-            found += [(other, None, *row[:width], *[None] * (width - len(row))) for row in told]
+            found += [(other, None, *row[:width], *[None] * (width - len(row))) for row in reply]
     return found

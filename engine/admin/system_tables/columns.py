@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -39,17 +39,17 @@ TABLES = (
         "columns",
         "Table columns, in order.",
         (
-            Shown("table_schema", "VARCHAR", "table"),
-            Shown("table_name", "VARCHAR", "table"),
-            Shown("column_name", "VARCHAR", "column"),
-            Shown("position", "INTEGER", "position in the table, from 1"),
-            Shown("column_type", "VARCHAR", "DuckDB type"),
-            Shown(
+            SystemColumn("table_schema", "VARCHAR", "table"),
+            SystemColumn("table_name", "VARCHAR", "table"),
+            SystemColumn("column_name", "VARCHAR", "column"),
+            SystemColumn("position", "INTEGER", "position in the table, from 1"),
+            SystemColumn("column_type", "VARCHAR", "DuckDB type"),
+            SystemColumn(
                 "shard_key_position",
                 "INTEGER",
                 "position in the key, from 1; otherwise `NULL`",
             ),
-            Shown("primary_key_position", "INTEGER", "position in the key, from 1; otherwise `NULL`"),
+            SystemColumn("primary_key_position", "INTEGER", "position in the key, from 1; otherwise `NULL`"),
         ),
         _rows,
     ),

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...gateway.services.jobs import JobStatus
 from ...types import Row
-from .table import Shown, SystemTable, rounded, time_of
+from .table import SystemColumn, SystemTable, rounded, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -20,9 +20,9 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
         kind = "ttl" if options.ttl else "compaction" if options.is_incremental else "refresh"
         if (interval := options.ttl or options.refresh_interval) or options.is_incremental:
             ran_at = None if status.ran_at is None else time_of(status.ran_at)
-            figures = ran_at, rounded(status.took_s), ran_at and status.rows, status.error
+            amounts = ran_at, rounded(status.took_s), ran_at and status.rows, status.error
             name = key if table is None else (table.schema, table.name)
-            found.append((*name, kind, interval or None, *figures))
+            found.append((*name, kind, interval or None, *amounts))
     return found
 
 
@@ -32,16 +32,16 @@ TABLES = (
         "[TTLs, scheduled refreshes and compactions](materialized-views.md). In a cluster, only the primary has the "
         "figures; `SHOW` asks it.",
         (
-            Shown("table_schema", "VARCHAR", "schema"),
-            Shown("table_name", "VARCHAR", "table or materialized view"),
-            Shown("kind", "VARCHAR", "`ttl`, `refresh` or `compaction`"),
-            Shown("interval", "VARCHAR", "the TTL, or the time between refreshes"),
-            Shown("last_run_at", "TIMESTAMPTZ", "start of the last successful run on this primary"),
-            Shown("duration_s", "DOUBLE", "duration of that run"),
-            Shown(
+            SystemColumn("table_schema", "VARCHAR", "schema"),
+            SystemColumn("table_name", "VARCHAR", "table or materialized view"),
+            SystemColumn("kind", "VARCHAR", "`ttl`, `refresh` or `compaction`"),
+            SystemColumn("interval", "VARCHAR", "the TTL, or the time between refreshes"),
+            SystemColumn("last_run_at", "TIMESTAMPTZ", "start of the last successful run on this primary"),
+            SystemColumn("duration_s", "DOUBLE", "duration of that run"),
+            SystemColumn(
                 "rows", "BIGINT", "rows of a refresh, or expired rows or deltas that this primary has removed"
             ),
-            Shown("error", "VARCHAR", "why the last run failed"),
+            SystemColumn("error", "VARCHAR", "why the last run failed"),
         ),
         _rows,
     ),

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -36,13 +36,13 @@ TABLES = (
         "metrics",
         "Prometheus metrics of this node.",
         (
-            Shown(
+            SystemColumn(
                 "name",
                 "VARCHAR",
                 "metric name; histograms add `_bucket`, `_sum`, `_count`",
             ),
-            Shown("labels", "MAP(VARCHAR, VARCHAR)", "labels, such as `labels['kind']`"),
-            Shown("value", "DOUBLE", "current value"),
+            SystemColumn("labels", "MAP(VARCHAR, VARCHAR)", "labels, such as `labels['kind']`"),
+            SystemColumn("value", "DOUBLE", "current value"),
         ),
         _metrics,
     ),

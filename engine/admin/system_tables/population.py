@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from ...catalog import capture
-from ...parser.text_cache import by_text
+from ...parser.text_cache import cached_by_text
 from ...storage import duck
 from . import shards
 
@@ -32,10 +32,10 @@ def system_tables_in(text: str) -> set[str]:
 
     An empty name stands for a table whose name follows a comment.
     """
-    return {name for name in _mentioned(text) if not name or name in shards.OF_SHARDS or name in _lists()}
+    return {name for name in _mentioned(text) if not name or name in shards.SHARD_TABLES or name in _lists()}
 
 
-@by_text
+@cached_by_text
 def _mentioned(text: str) -> frozenset[str]:
     return frozenset(name.lower() for name in _MENTIONED.findall(text))
 
@@ -46,7 +46,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
     If it names only tables in `LISTS`, no shard is queried.
     """
     if gateway.catalog.grouped and _ROW_COUNTS.search(text):
-        from .grouped import refresh_row_counts  # Imported lazily: few databases have groups.
+        from .distributed import refresh_row_counts  # Imported lazily: few databases have groups.
 
         refresh_row_counts(gateway)
     names = sorted(system_tables_in(text))
@@ -66,11 +66,13 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
     fetched = _listed(gateway, remote)
     with (
         gateway.system_lock,
-        gateway.estimating() if asks_shards else gateway.asking(about_rows=False) as connection,
+        gateway.statistics_connection()
+        if asks_shards
+        else gateway.internal_connection(about_rows=False) as connection,
     ):
         of_shards = (
             shards.contents(
-                gateway, connection, shards.OF_SHARDS if "" in names else names, with_states=with_states
+                gateway, connection, shards.SHARD_TABLES if "" in names else names, with_states=with_states
             )
             if asks_shards
             else ()
@@ -88,7 +90,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
             found += _listed(gateway, table.reads)
             rows = table.contents(gateway)
             if table.in_groups and gateway.catalog.grouped:
-                from .grouped import rows_in_groups  # Imported lazily: few databases have groups.
+                from .distributed import rows_in_groups  # Imported lazily: few databases have groups.
 
                 rows = [*rows, *rows_in_groups(gateway, table)]
             found.append((table.definition, name, rows))

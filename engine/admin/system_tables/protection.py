@@ -7,7 +7,7 @@ from pathlib import PurePath
 
 from ...access.roles import BACKUP_ROLE, NO_USER
 from ...catalog import capture
-from ...catalog.catalogs import MAKER
+from ...catalog.catalogs import CREATOR_ROLE
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...gateway.user_catalog import FUNCTIONS
@@ -82,7 +82,7 @@ def check_target(statement: Statement) -> None:
 
 def check_may_create_in(schema: str) -> None:
     """Deny users the schema of incremental views, where a table could receive any other table's changed rows."""
-    if schema.lower() == capture.SCHEMA and MAKER.get() not in ("", NO_USER):
+    if schema.lower() == capture.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
         raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 
 

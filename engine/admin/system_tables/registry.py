@@ -30,7 +30,7 @@ from . import (
 )
 from .table import SystemTable
 
-OF_THIS_NODE: dict[str, SystemTable] = {
+LOCAL_TABLES: dict[str, SystemTable] = {
     table.name: table
     for table in (
         *activity.TABLES,
@@ -56,7 +56,7 @@ OF_THIS_NODE: dict[str, SystemTable] = {
 }
 """These tables describe this node, or state that all nodes share."""
 
-LISTS = OF_THIS_NODE | {table.name: table for table in cluster_wide.tables(OF_THIS_NODE)}
+LISTS = LOCAL_TABLES | {table.name: table for table in cluster_wide.tables(LOCAL_TABLES)}
 """This adds the cluster-wide tables, which query all nodes."""
 
-__all__ = ["LISTS", "OF_THIS_NODE", "SystemTable"]
+__all__ = ["LISTS", "LOCAL_TABLES", "SystemTable"]

@@ -12,14 +12,22 @@ from typing import TYPE_CHECKING
 
 from ...catalog.table_options import set_clause
 from ...consensus.coordination.cluster_settings import replicas_of
-from ...gateway.outline import Definition, bare_table, comments, foreign_keys, left_out, outline, triggers
+from ...gateway.outline import (
+    Definition,
+    bare_table,
+    comments,
+    foreign_keys,
+    missing_view_comment,
+    outline,
+    triggers,
+)
 from ...gateway.shards.names import user_table
 from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
 from ...parser.sort_keys import sort_clause
 from ...types import Row, quote_identifier
-from .grouped import clause_of
-from .shards import of_one_catalog
-from .table import Shown, SystemTable
+from .distributed import clause_of
+from .shards import retry_on_catalog_change
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -29,7 +37,7 @@ _NAME = "duckraft_definitions"
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
-    return of_one_catalog(gateway, lambda: _definitions(gateway))
+    return retry_on_catalog_change(gateway, lambda: _definitions(gateway))
 
 
 def _definitions(gateway: Gateway) -> list[Row]:
@@ -38,7 +46,7 @@ def _definitions(gateway: Gateway) -> list[Row]:
     texts = [(one, _statement(gateway, one)) for one in definitions]
     texts += [(one, f"{one.sql};") for one in (*foreign_keys(gateway), *triggers(gateway))]
     texts += _options(gateway)
-    texts += [(view, left_out(view)) for view in made.missing]
+    texts += [(view, missing_view_comment(view)) for view in made.missing]
     return [(position, one.kind, one.schema, one.name, text) for position, (one, text) in enumerate(texts, 1)]
 
 
@@ -75,10 +83,10 @@ def _statement(gateway: Gateway, definition: Definition) -> str:
         return f"{text};"
     text = redeclared(text, declared_types(table.columns), lambda declared, _: f"{POSTGRESQL}.{declared}")
     clauses = sort_clause(table.sort_key) + table.strategy.clause()
-    return f"{text} {clauses}{' ON ALL NODES' if _spreads(gateway) else ''};"
+    return f"{text} {clauses}{' ON ALL NODES' if _distributes_by_default(gateway) else ''};"
 
 
-def _spreads(gateway: Gateway) -> bool:
+def _distributes_by_default(gateway: Gateway) -> bool:
     """Return whether a table with a sharding clause but no placement would be distributed over groups."""
     cluster = gateway.cluster
     if cluster is None or gateway.groups is None:
@@ -91,16 +99,16 @@ TABLES = (
         "definitions",
         "The DDL that recreates the database schema.",
         (
-            Shown("position", "INTEGER", "execution order, from 1"),
-            Shown(
+            SystemColumn("position", "INTEGER", "execution order, from 1"),
+            SystemColumn(
                 "kind",
                 "VARCHAR",
                 "`schema`, `type`, `sequence`, `table`, `macro`, `view`, `index`, `comment`, `unique key`,"
                 " `foreign key`, `trigger` or `options`",
             ),
-            Shown("schema_name", "VARCHAR", "schema"),
-            Shown("name", "VARCHAR", "object name; the table's for an index or trigger"),
-            Shown("sql", "VARCHAR", "DDL statement"),
+            SystemColumn("schema_name", "VARCHAR", "schema"),
+            SystemColumn("name", "VARCHAR", "object name; the table's for an index or trigger"),
+            SystemColumn("sql", "VARCHAR", "DDL statement"),
         ),
         _rows,
     ),

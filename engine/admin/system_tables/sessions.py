@@ -8,26 +8,26 @@ from typing import TYPE_CHECKING
 from ...catalog.model import LOCAL_NODE
 from ...gateway.services.sessions import session_state
 from ...types import Row
-from .table import Shown, SystemTable, time_of
+from .table import SystemColumn, SystemTable, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 _COLUMNS = (
-    Shown("session", "VARCHAR", "ID for `CANCEL SESSION` and `KILL SESSION`"),
-    Shown("user_name", "VARCHAR", "user; `NULL` without users"),
-    Shown("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
-    Shown("address", "VARCHAR", "client address; `NULL` if embedded"),
-    Shown("application", "VARCHAR", "application name"),
-    Shown(
+    SystemColumn("session", "VARCHAR", "ID for `CANCEL SESSION` and `KILL SESSION`"),
+    SystemColumn("user_name", "VARCHAR", "user; `NULL` without users"),
+    SystemColumn("protocol", "VARCHAR", "`embedded`, `postgres`, `lines` or `quack`"),
+    SystemColumn("address", "VARCHAR", "client address; `NULL` if embedded"),
+    SystemColumn("application", "VARCHAR", "application name"),
+    SystemColumn(
         "state",
         "VARCHAR",
         "`active`, `queued` for a slot, `waiting` for a lock, `idle in transaction`, `failed in transaction`, `idle`",
     ),
-    Shown("transaction", "VARCHAR", "open transaction, if any"),
-    Shown("opened_at", "TIMESTAMPTZ", "session start time"),
-    Shown("statement_at", "TIMESTAMPTZ", "statement start time"),
-    Shown("statement", "VARCHAR", "current or last statement"),
+    SystemColumn("transaction", "VARCHAR", "open transaction, if any"),
+    SystemColumn("opened_at", "TIMESTAMPTZ", "session start time"),
+    SystemColumn("statement_at", "TIMESTAMPTZ", "statement start time"),
+    SystemColumn("statement", "VARCHAR", "current or last statement"),
 )
 
 
@@ -87,18 +87,18 @@ TABLES = (
         "progress",
         "Progress of each session's current or last statement on this node, one row per independent part.",
         (
-            Shown("session", "VARCHAR", "session ID"),
-            Shown(
+            SystemColumn("session", "VARCHAR", "session ID"),
+            SystemColumn(
                 "part",
                 "VARCHAR",
                 "`EXPLAIN` fragment, or `change`; `NULL` for the whole statement",
             ),
-            Shown("node", "VARCHAR", "executing node"),
-            Shown("shards", "INTEGER[]", "table shards for a fragment, otherwise database shards"),
-            Shown("state", "VARCHAR", "`waiting`, `active` or `done`"),
-            Shown("rows", "BIGINT", "rows read or written so far; `NULL` if not counted"),
-            Shown("bytes", "BIGINT", "bytes read so far"),
-            Shown("percent", "DOUBLE", "DuckDB's progress estimate, if any"),
+            SystemColumn("node", "VARCHAR", "executing node"),
+            SystemColumn("shards", "INTEGER[]", "table shards for a fragment, otherwise database shards"),
+            SystemColumn("state", "VARCHAR", "`waiting`, `active` or `done`"),
+            SystemColumn("rows", "BIGINT", "rows read or written so far; `NULL` if not counted"),
+            SystemColumn("bytes", "BIGINT", "bytes read so far"),
+            SystemColumn("percent", "DOUBLE", "DuckDB's progress estimate, if any"),
         ),
         _progress,
     ),

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 TABLES = (
     SystemTable(
         "settings",
         "Settings and their values in this session.",
         (
-            Shown("name", "VARCHAR", "name for `SET`"),
-            Shown("value", "VARCHAR", "current value"),
-            Shown("description", "VARCHAR", "description"),
-            Shown("type", "VARCHAR", "DuckDB type"),
-            Shown("scope", "VARCHAR", "`LOCAL` (session) or `GLOBAL` (process)"),
+            SystemColumn("name", "VARCHAR", "name for `SET`"),
+            SystemColumn("value", "VARCHAR", "current value"),
+            SystemColumn("description", "VARCHAR", "description"),
+            SystemColumn("type", "VARCHAR", "DuckDB type"),
+            SystemColumn("scope", "VARCHAR", "`LOCAL` (session) or `GLOBAL` (process)"),
         ),
         query=(
             "SELECT name, value, description, input_type AS type, scope"

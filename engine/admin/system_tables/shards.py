@@ -18,14 +18,14 @@ from ...gateway.shards.definitions import row_counts
 from ...gateway.shards.names import shard_table
 from ...storage import duck
 from ...types import Row, quote_identifier, quote_string
-from .table import Content, Shown, SystemTable
+from .table import Content, SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 _OF_A_TABLE = (
-    Shown("table_schema", "VARCHAR", "table"),
-    Shown("table_name", "VARCHAR", "table"),
+    SystemColumn("table_schema", "VARCHAR", "table"),
+    SystemColumn("table_name", "VARCHAR", "table"),
 )
 
 _TABLES = SystemTable(
@@ -33,17 +33,17 @@ _TABLES = SystemTable(
     "Tables, with their sharding, keys and row counts.",
     (
         *_OF_A_TABLE,
-        Shown(
+        SystemColumn(
             "strategy", "VARCHAR", "`hash`, `consistent hash`, `range`, `directory`, `spread` or `reference`"
         ),
-        Shown("shard_key", "VARCHAR[]", "shard key columns; empty for `spread` and `reference`"),
-        Shown("shards", "INTEGER", "shard count; a replication group counts as one"),
-        Shown("clause", "VARCHAR", "sharding clause for `CREATE TABLE`"),
-        Shown("primary_key", "VARCHAR[]", "primary key columns"),
-        Shown("colocated_with", "VARCHAR[]", "co-located tables"),
-        Shown("version", "BIGINT", "catalog version of its last DDL change"),
-        Shown("replication", "VARCHAR", "replication mode; `NULL`: the cluster's"),
-        Shown("rows", "BIGINT", "exact row count"),
+        SystemColumn("shard_key", "VARCHAR[]", "shard key columns; empty for `spread` and `reference`"),
+        SystemColumn("shards", "INTEGER", "shard count; a replication group counts as one"),
+        SystemColumn("clause", "VARCHAR", "sharding clause for `CREATE TABLE`"),
+        SystemColumn("primary_key", "VARCHAR[]", "primary key columns"),
+        SystemColumn("colocated_with", "VARCHAR[]", "co-located tables"),
+        SystemColumn("version", "BIGINT", "catalog version of its last DDL change"),
+        SystemColumn("replication", "VARCHAR", "replication mode; `NULL`: the cluster's"),
+        SystemColumn("rows", "BIGINT", "exact row count"),
     ),
 )
 
@@ -52,22 +52,24 @@ _SHARDS = SystemTable(
     "Shards of each table, with their key ranges, locations and sizes.",
     (
         *_OF_A_TABLE,
-        Shown("shard", "INTEGER", "shard number in the table, from 0"),
-        Shown(
+        SystemColumn("shard", "INTEGER", "shard number in the table, from 0"),
+        SystemColumn(
             "holds",
             "VARCHAR",
             "which rows: `hash part 1 of 4`, `[10, 20)`, `'de', 'at'`, `default`, `all rows`",
         ),
-        Shown("node", "VARCHAR", "`local` (this process), a node, or a group such as `east (n4, n5, n6)`"),
-        Shown(
+        SystemColumn(
+            "node", "VARCHAR", "`local` (this process), a node, or a group such as `east (n4, n5, n6)`"
+        ),
+        SystemColumn(
             "database_shard",
             "INTEGER",
             "database shard that stores it; `NULL` for reference tables",
         ),
-        Shown("file", "VARCHAR", "path in the data directory; `NULL` if in-memory"),
-        Shown("rows", "BIGINT", "exact row count"),
-        Shown("file_bytes", "BIGINT", "size of the file, shared by all tables on the database shard"),
-        Shown("bytes", "BIGINT", "estimated uncompressed size"),
+        SystemColumn("file", "VARCHAR", "path in the data directory; `NULL` if in-memory"),
+        SystemColumn("rows", "BIGINT", "exact row count"),
+        SystemColumn("file_bytes", "BIGINT", "size of the file, shared by all tables on the database shard"),
+        SystemColumn("bytes", "BIGINT", "estimated uncompressed size"),
     ),
 )
 
@@ -76,17 +78,17 @@ _OF_COLUMNS = SystemTable(
     "DuckDB's column statistics for each shard.",
     (
         *_OF_A_TABLE,
-        Shown("shard", "INTEGER", "shard number in the table; empty shards are omitted"),
-        Shown("column_name", "VARCHAR", "column"),
-        Shown("column_type", "VARCHAR", "DuckDB type"),
-        Shown("min_value", "VARCHAR", "lower bound; long strings are truncated"),
-        Shown("max_value", "VARCHAR", "upper bound"),
-        Shown("has_null", "BOOLEAN", "whether it may contain `NULL`"),
-        Shown("approx_unique", "BIGINT", "estimated distinct values, if known"),
+        SystemColumn("shard", "INTEGER", "shard number in the table; empty shards are omitted"),
+        SystemColumn("column_name", "VARCHAR", "column"),
+        SystemColumn("column_type", "VARCHAR", "DuckDB type"),
+        SystemColumn("min_value", "VARCHAR", "lower bound; long strings are truncated"),
+        SystemColumn("max_value", "VARCHAR", "upper bound"),
+        SystemColumn("has_null", "BOOLEAN", "whether it may contain `NULL`"),
+        SystemColumn("approx_unique", "BIGINT", "estimated distinct values, if known"),
     ),
 )
 
-OF_SHARDS = {table.name: table for table in (_TABLES, _SHARDS, _OF_COLUMNS)}
+SHARD_TABLES = {table.name: table for table in (_TABLES, _SHARDS, _OF_COLUMNS)}
 """These system tables read the shards. `contents` fills the first two."""
 
 _STATISTICS = """
@@ -109,25 +111,27 @@ def contents(
     `duckraft.tables` lists the state and delta tables of incremental views only `with_states`.
     """
     if "statistics" in names:
-        of_one_catalog(gateway, lambda: _show_statistics(gateway, connection))
-    rows = of_one_catalog(gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables()))
+        retry_on_catalog_change(gateway, lambda: _refresh_statistics_view(gateway, connection))
+    rows = retry_on_catalog_change(
+        gateway, lambda: shard_rows(gateway, connection, gateway.catalog.ready_tables())
+    )
     tables = table_rows(gateway, gateway.catalog.ready_tables(), rows) if "tables" in names else []
     if gateway.catalog.grouped:
-        from .grouped import (  # Imported lazily: few databases have groups.
-            shard_rows_over_groups,
-            table_rows_over_groups,
-        )
+        from .distributed import (
+            distributed_shard_rows,
+            distributed_table_rows,
+        )  # Imported lazily: few databases have groups.
 
         grouped = list(gateway.catalog.grouped.values())
-        in_groups = shard_rows_over_groups(gateway, grouped)
+        in_groups = distributed_shard_rows(gateway, grouped)
         rows = sorted(rows + in_groups, key=_name)
-        tables = sorted(tables + table_rows_over_groups(gateway, grouped, in_groups), key=_name)
+        tables = sorted(tables + distributed_table_rows(gateway, grouped, in_groups), key=_name)
     tables = [row for row in tables if with_states or row[0] != SCHEMA]
     filled = ((_TABLES, tables), (_SHARDS, rows))
     return [(table.definition, table.name, found) for table, found in filled if table.name in names]
 
 
-def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
+def retry_on_catalog_change(gateway: Gateway, ask: Callable[[], _T]) -> _T:
     """Return the result of `ask`, retrying if it fails while the catalog changes, as when a table is dropped."""
     while True:
         catalog = gateway.catalog
@@ -138,7 +142,7 @@ def of_one_catalog(gateway: Gateway, ask: Callable[[], _T]) -> _T:
                 raise
 
 
-def _show_statistics(gateway: Gateway, connection: duck.Connection) -> None:
+def _refresh_statistics_view(gateway: Gateway, connection: duck.Connection) -> None:
     """Recreate the statistics view if the catalog has changed since it was created."""
     version = gateway.catalog.version
     if gateway.statistics.shown_version == version:

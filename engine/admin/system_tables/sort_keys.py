@@ -14,7 +14,7 @@ from ...errors import ProgrammingError
 from ...gateway.services.group_queries import ask_groups
 from ...parser.sort_keys import SortKey, sort_key_text, sort_terms
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -29,11 +29,11 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
     groups = {key: set(one.groups) for key, one in catalog.grouped.items() if one.table.sort_key}
     answers = ask_groups(gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUPS_S)
     parts = defaultdict[_Key, list[list[int]]](list)
-    for schema, name, *figures in (
+    for schema, name, *amounts in (
         *_local_shards(gateway),
         *(row for rows in answers.values() for row in rows),
     ):
-        parts[schema.lower(), name.lower()].append(figures)
+        parts[schema.lower(), name.lower()].append(amounts)
     found: list[Row] = []
     for table in sorted(catalog.listed_tables(), key=lambda table: table.key):
         own = parts[table.key][: 1 if table.is_reference else None]
@@ -48,17 +48,17 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 def _local_shards(gateway: Gateway) -> Iterator[Row]:
     """Yield a row like those of `_IN_GROUP` for each shard of a sorted table."""
     from ...transactions.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
-    from ...transactions.compaction.row_groups import located, row_groups, tables_on
+    from ...transactions.compaction.row_groups import locate_row_groups, row_groups, tables_on
     from ...transactions.compaction.sorted_runs import rows_in, runs_of
 
     tables = {table.key: table for table in gateway.catalog.ready_tables() if table.sort_key}
     for number in {home for table in tables.values() for home in table.homes}:
-        with gateway.estimating() as connection:
+        with gateway.statistics_connection() as connection:
             for stored in (one for one in tables_on(connection, number) if one.key in tables):
                 interruption.check()
                 terms = sort_terms(tables[stored.key].sort_key, tables[stored.key].columns)
                 with suppress(ProgrammingError):  # DDL has changed the table.
-                    groups = located(connection, stored, row_groups(connection, stored.name))
+                    groups = locate_row_groups(connection, stored, row_groups(connection, stored.name))
                     sizes = list(map(rows_in, runs_of(blocks_by_group(connection, stored, groups, terms))))
                     yield (*stored.key, sum(sizes), max(sizes, default=0), len(sizes))
 
@@ -81,17 +81,17 @@ TABLES = (
         "sort_keys",
         "How well each table is [sorted](sorting.md). Reading it scans the sort keys of all tables.",
         (
-            Shown("table_schema", "VARCHAR", "schema"),
-            Shown("table_name", "VARCHAR", "table"),
-            Shown("sort_key", "VARCHAR", "its `SORTED BY`"),
-            Shown(
+            SystemColumn("table_schema", "VARCHAR", "schema"),
+            SystemColumn("table_name", "VARCHAR", "table"),
+            SystemColumn("sort_key", "VARCHAR", "its `SORTED BY`"),
+            SystemColumn(
                 "suggested_sort_key", "VARCHAR", "from the filters of this node's queries in the last minute"
             ),
-            Shown(
+            SystemColumn(
                 "rows", "BIGINT", "rows; NULL without a sort key, or if a replication group does not answer"
             ),
-            Shown("sorted_rows", "BIGINT", "those in the largest sorted run of their shard"),
-            Shown("runs", "INTEGER", "the most runs on one shard; a lookup reads a row group of each"),
+            SystemColumn("sorted_rows", "BIGINT", "those in the largest sorted run of their shard"),
+            SystemColumn("runs", "INTEGER", "the most runs on one shard; a lookup reads a row group of each"),
         ),
         _rows,
         is_remote=True,

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -31,13 +31,13 @@ STANDBY = SystemTable(
     "standby",
     "Replay status of a [standby](backups.md), one row; empty in other databases.",
     (
-        Shown("source", "VARCHAR", "archive it follows"),
-        Shown("position", "BIGINT", "position in the source's WAL"),
-        Shown("as_of", "TIMESTAMPTZ", "all source commits up to this time are applied"),
-        Shown("lag_s", "DOUBLE", "age of `as_of`"),
-        Shown("error", "VARCHAR", "replay error, on the primary only"),
-        Shown("hint", "VARCHAR", "how to fix the error"),
-        Shown("timeline", "VARCHAR", "archive folder it reads"),
+        SystemColumn("source", "VARCHAR", "archive it follows"),
+        SystemColumn("position", "BIGINT", "position in the source's WAL"),
+        SystemColumn("as_of", "TIMESTAMPTZ", "all source commits up to this time are applied"),
+        SystemColumn("lag_s", "DOUBLE", "age of `as_of`"),
+        SystemColumn("error", "VARCHAR", "replay error, on the primary only"),
+        SystemColumn("hint", "VARCHAR", "how to fix the error"),
+        SystemColumn("timeline", "VARCHAR", "archive folder it reads"),
     ),
     _rows,
 )

@@ -7,7 +7,7 @@ from dataclasses import astuple
 from typing import TYPE_CHECKING
 
 from ...types import Row
-from .table import Shown, SystemTable
+from .table import SystemColumn, SystemTable
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -21,24 +21,28 @@ SUBSCRIPTIONS = SystemTable(
     "subscriptions",
     "[Subscriptions](mirroring.md) to PostgreSQL. In a cluster, only the primary has the figures; `SHOW` asks it.",
     (
-        Shown("name", "VARCHAR", "subscription name"),
-        Shown("state", "VARCHAR", "`starting`, `copying`, `streaming`, `retrying`, `stopped` or `disabled`"),
-        Shown("lag_s", "DOUBLE", "age of `as_of`"),
-        Shown("retained_bytes", "BIGINT", "WAL that the publisher keeps for the slot"),
-        Shown("tables", "INTEGER", "mirrored tables"),
-        Shown("copied_rows", "BIGINT", "progress of the current or last copy"),
-        Shown("estimated_rows", "BIGINT", "rows to copy, by the publisher's statistics"),
-        Shown("error", "VARCHAR", "why it is retrying or has stopped, or a table cannot be copied"),
-        Shown("hint", "VARCHAR", "how to fix the error"),
-        Shown("lsn", "VARCHAR", "committed position in the publisher's WAL"),
-        Shown("as_of", "TIMESTAMPTZ", "all of the publisher's commits up to this time are applied"),
-        Shown("source", "VARCHAR", "host, port and database"),
-        Shown("publications", "VARCHAR", "publication names"),
-        Shown("slot_name", "VARCHAR", "replication slot on the publisher"),
-        Shown(
+        SystemColumn("name", "VARCHAR", "subscription name"),
+        SystemColumn(
+            "state", "VARCHAR", "`starting`, `copying`, `streaming`, `retrying`, `stopped` or `disabled`"
+        ),
+        SystemColumn("lag_s", "DOUBLE", "age of `as_of`"),
+        SystemColumn("retained_bytes", "BIGINT", "WAL that the publisher keeps for the slot"),
+        SystemColumn("tables", "INTEGER", "mirrored tables"),
+        SystemColumn("copied_rows", "BIGINT", "progress of the current or last copy"),
+        SystemColumn("estimated_rows", "BIGINT", "rows to copy, by the publisher's statistics"),
+        SystemColumn("error", "VARCHAR", "why it is retrying or has stopped, or a table cannot be copied"),
+        SystemColumn("hint", "VARCHAR", "how to fix the error"),
+        SystemColumn("lsn", "VARCHAR", "committed position in the publisher's WAL"),
+        SystemColumn("as_of", "TIMESTAMPTZ", "all of the publisher's commits up to this time are applied"),
+        SystemColumn("source", "VARCHAR", "host, port and database"),
+        SystemColumn("publications", "VARCHAR", "publication names"),
+        SystemColumn("slot_name", "VARCHAR", "replication slot on the publisher"),
+        SystemColumn(
             "stale_tables", "VARCHAR", "a line for each table that does not follow, with its time and reason"
         ),
-        Shown("notices", "VARCHAR", "changed values, kept rows, and published tables without a mirror"),
+        SystemColumn(
+            "notices", "VARCHAR", "changed values, kept rows, and published tables without a mirror"
+        ),
     ),
     _rows,
 )

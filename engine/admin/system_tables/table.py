@@ -17,7 +17,7 @@ Content = tuple[str, str, Sequence[Row]]
 
 
 @dataclass(frozen=True, slots=True)
-class Shown:
+class SystemColumn:
     """A system table column has a name, a DuckDB type and a description."""
 
     name: str
@@ -37,7 +37,7 @@ class SystemTable:
 
     name: str
     help: str
-    columns: tuple[Shown, ...]
+    columns: tuple[SystemColumn, ...]
     rows: Callable[[Gateway], Sequence[Row]] | None = None
     query: str = ""
     reads: tuple[str, ...] = ()

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from ...catalog.resharding import Outcome, Stage, TableKey, Task
 from ...types import Row
-from .table import Shown, SystemTable, time_of
+from .table import SystemColumn, SystemTable, time_of
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -51,25 +51,25 @@ TABLES = (
         "tasks",
         "Resharding tasks: all unfinished ones and the last 20 finished.",
         (
-            Shown("task", "BIGINT", "task ID"),
-            Shown("tables", "VARCHAR", "tables moved together"),
-            Shown(
+            SystemColumn("task", "BIGINT", "task ID"),
+            SystemColumn("tables", "VARCHAR", "tables moved together"),
+            SystemColumn(
                 "state",
                 "VARCHAR",
                 "`planning`, `copying`, `following`, `switching`, `reversible`, `reversing`, `paused`, "
                 "`cleaning`; finally `done`, `reversed`, `cancelled` or `failed`",
             ),
-            Shown("percent", "DOUBLE", "percentage of rows copied; 100 after the switch"),
-            Shown("rows_per_s", "BIGINT", "copy rate, including pauses"),
-            Shown("left_s", "DOUBLE", "estimated remaining copy time"),
-            Shown("rows", "BIGINT", "rows to copy, counted at the start"),
-            Shown("rows_moved", "BIGINT", "rows that change shard; the rest are rewritten"),
-            Shown("bytes", "BIGINT", "estimated uncompressed size to copy"),
-            Shown("begun_at", "TIMESTAMPTZ", "time requested"),
-            Shown("switched_at", "TIMESTAMPTZ", "time of the switch to the new layout"),
-            Shown("reversible_until", "TIMESTAMPTZ", "time of automatic confirmation"),
-            Shown("layout", "VARCHAR", "target layout"),
-            Shown("trouble", "VARCHAR", "wait reason or error"),
+            SystemColumn("percent", "DOUBLE", "percentage of rows copied; 100 after the switch"),
+            SystemColumn("rows_per_s", "BIGINT", "copy rate, including pauses"),
+            SystemColumn("left_s", "DOUBLE", "estimated remaining copy time"),
+            SystemColumn("rows", "BIGINT", "rows to copy, counted at the start"),
+            SystemColumn("rows_moved", "BIGINT", "rows that change shard; the rest are rewritten"),
+            SystemColumn("bytes", "BIGINT", "estimated uncompressed size to copy"),
+            SystemColumn("begun_at", "TIMESTAMPTZ", "time requested"),
+            SystemColumn("switched_at", "TIMESTAMPTZ", "time of the switch to the new layout"),
+            SystemColumn("reversible_until", "TIMESTAMPTZ", "time of automatic confirmation"),
+            SystemColumn("layout", "VARCHAR", "target layout"),
+            SystemColumn("trouble", "VARCHAR", "wait reason or error"),
         ),
         _tasks,
     ),

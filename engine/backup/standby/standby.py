@@ -4,7 +4,7 @@ Replay runs on the standby's primary. All its state is in the database, so the n
 retried, and `status` reports them meanwhile. Nothing from the source is applied after promotion. Only a promotion that
 asks to catch up waits for the store.
 
-`applying.py` applies the changes, and `catalog/standby.py` rejects sessions' writes.
+`applier.py` applies the changes, and `catalog/standby.py` rejects sessions' writes.
 """
 
 from __future__ import annotations
@@ -20,12 +20,12 @@ from contextlib import suppress
 from dataclasses import replace
 
 from ... import crashpoints, interruption
-from ...catalog.standby import Place, Source, no_standby
-from ...catalog.subscriptions import of_copy
+from ...catalog.standby import ReplayPosition, Source, no_standby
+from ...catalog.subscriptions import stopped_for_copy
 from ...commands.ddl.recovery import settle_definitions, settle_tables
 from ...commands.ddl.transactional.rollback import CatalogUndo
 from ...errors import Error, InternalError, LogDamagedError, OperationalError, QueryCanceledError, as_error
-from ...forking import stays_here
+from ...forking import guard_against_fork
 from ...gateway.gateway import Gateway
 from ...gateway.services.standby import StandbyStatus
 from ...lazy import dataclass
@@ -34,18 +34,18 @@ from ...storage.archive.changes import Change, Changes
 from ...storage.archive.objects import Objects
 from ...storage.archive.timeline import Timeline, timelines
 from ...threads import start_thread
-from .applying import Applier, place_of, settle
+from .applier import Applier, replay_position, settle
 
 log = logging.getLogger("duckraft.standby")
 
-LOOK_S = 0.25
+POLL_S = 0.25
 """The log is polled at this interval. The source appends to it every second."""
 TIMELINES_S = 10.0
 """The archive's timelines are listed at this interval."""
-REST_US = 60_000_000
+IDLE_SAVE_US = 60_000_000
 """The replay position is saved at least this often, by the source's clock."""
 
-AGAIN_S = 1.0
+RETRY_S = 1.0
 _STEP_S = 0.02
 _CLOSE_S = 1.0
 _NEW_STANDBY = "Create a new standby with duckraft restore --follow."
@@ -66,7 +66,7 @@ class Standby:
     """
 
     def __init__(self, gateway: Gateway, on_promoted: Callable[[], None]) -> None:
-        stays_here(self)
+        guard_against_fork(self)
         self._gateway = gateway
         self._on_promoted = on_promoted
         self._turn = interruption.CancellableLock()
@@ -74,7 +74,7 @@ class Standby:
         self._reading: tuple[Timeline, Changes, Applier] | None = None
         self._last = _Round()
         self._until_us = 0
-        self._astray: Error | None = None
+        self._timeline_problem: Error | None = None
         """This explains why the source may no longer be writing to the followed timeline."""
         self._listed_at = -math.inf
         self._asked_at = -math.inf
@@ -91,10 +91,10 @@ class Standby:
         source = self._gateway.catalog.standby
         if source is None:
             return None
-        place = place_of(self._gateway, source)
+        place = replay_position(self._gateway, source)
         as_of_us = max(place.time_us, self._until_us)
         lag_s = max(time.time() - as_of_us / 1e6, 0.0)
-        trouble = self._last.error or self._astray
+        trouble = self._last.error or self._timeline_problem
         return StandbyStatus(source.location, source.timeline, place.position, as_of_us, lag_s, trouble)
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
@@ -134,7 +134,7 @@ class Standby:
             if (last := self._last).begun_at >= asked_at:
                 break
             self._check()
-        if (trouble := last.error or self._astray) is not None:
+        if (trouble := last.error or self._timeline_problem) is not None:
             raise OperationalError(
                 "could not promote the standby because it may be missing changes from its source: "
                 f"{trouble.message}",
@@ -172,9 +172,9 @@ class Standby:
                 self._last = self._round(source)
             else:
                 self._stop_reading()
-                self._last, self._astray = _Round(), None
+                self._last, self._timeline_problem = _Round(), None
             if not self._is_closed:
-                self._wake.wait(LOOK_S if self._last.error is None else AGAIN_S)
+                self._wake.wait(POLL_S if self._last.error is None else RETRY_S)
         self._stop_reading()
 
     def _round(self, source: Source) -> _Round:
@@ -202,12 +202,12 @@ class Standby:
         timeline, changes, applier = self._reading
         if self._listed_at < max(self._asked_at, time.monotonic() - TIMELINES_S):
             listed_at = time.monotonic()
-            self._astray = _astray(timeline, self._gateway.catalog.archive.timeline)
+            self._timeline_problem = _timeline_error(timeline, self._gateway.catalog.archive.timeline)
             self._listed_at = listed_at
         applier.apply(_read(changes, applier))
         self._until_us = max(self._until_us, changes.until_us)
-        if changes.until_us > applier.place.time_us + REST_US:
-            applier.rest_at(Place(changes.position, changes.resume, changes.until_us))
+        if changes.until_us > applier.place.time_us + IDLE_SAVE_US:
+            applier.record_idle_position(ReplayPosition(changes.position, changes.resume, changes.until_us))
 
     def _stop_reading(self) -> None:
         if self._reading is not None:
@@ -229,7 +229,7 @@ def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
         raise
 
 
-def _astray(timeline: Timeline, own: str) -> Error | None:
+def _timeline_error(timeline: Timeline, own: str) -> Error | None:
     """Return an error if the source may have left a timeline, or else None. Raises errors.Error.
 
     `own` is the timeline of the standby's own archive, which is ignored.
@@ -256,10 +256,12 @@ def _take_over(gateway: Gateway) -> None:
     errors.Error.
     """
     transactions, catalog = gateway.transactions, gateway.catalog
-    promoted = replace(catalog.next_version(), standby=None, subscriptions=of_copy(catalog.subscriptions))
+    promoted = replace(
+        catalog.next_version(), standby=None, subscriptions=stopped_for_copy(catalog.subscriptions)
+    )
     # First set up everything that the first write will need.
     for sequence in catalog.sequences:
-        gateway.sequences.pass_block(sequence)
+        gateway.sequences.skip_block(sequence)
     if catalog.uncommitted is not None:
         transactions.definitions = gateway.shared(CatalogUndo)
     try:

@@ -11,8 +11,8 @@ from collections.abc import Callable
 from itertools import chain, count
 
 from ...access.roles import RELATION, Object
-from ...admin.system_tables.grouped import clause_of, groups_of
-from ...catalog.model import GroupedTable
+from ...admin.system_tables.distributed import clause_of, groups_of
+from ...catalog.model import DistributedTable
 from ...catalog.triggers import TRIGGER
 from ...errors import Notice, ProgrammingError
 from ...gateway.gateway import Gateway
@@ -21,8 +21,8 @@ from ...gateway.shards.stub_tables import index_names
 from ...lazy import dataclass
 from ...parser.sort_keys import sort_clause
 from ...types import quote_identifier
-from .fate import Fate, Rights
-from .former import FormerSequence, FormerTable, Name, folded, shown, written
+from .former_table import FormerSequence, FormerTable, Name, display_name, folded, sql_name
+from .history import ObjectPrivileges, TableHistory
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,20 +40,20 @@ class Addition:
 class Plan:
     """A plan is built for the current catalog, so a name taken later fails its statement. Raises errors.Error.
 
-    `statements` create the empty table, and `additions` run after the load. `rights` holds the privileges on all
+    `statements` create the empty table, and `additions` run after the load. `privileges` holds the privileges on all
     created objects.
     """
 
-    def __init__(self, gateway: Gateway, former: FormerTable, fate: Fate, name: Name) -> None:
-        self._gateway, self._former, self._fate, self._name = gateway, former, fate, name
+    def __init__(self, gateway: Gateway, former: FormerTable, history: TableHistory, name: Name) -> None:
+        self._gateway, self._former, self._history, self._name = gateway, former, history, name
         self._is_copy = folded(name) != former.table.key
         self._taken = {target[1:] for target in gateway.catalog.objects() if target[0] == RELATION}
         self._taken.add(folded(name))
         self.statements: list[str] = []
         self.additions: list[Addition] = []
-        self.rights: dict[Object, Rights] = {}
+        self.privileges: dict[Object, ObjectPrivileges] = {}
         self.notices: list[Notice] = []
-        self.layout: GroupedTable | None = None
+        self.layout: DistributedTable | None = None
         """This is the former assignment of keys to groups, if all groups still exist. No clause can express it."""
 
         self._need_schema(name[0])
@@ -64,8 +64,8 @@ class Plan:
         for one, new in own:
             if one.kept.owner == former.table.key or folded(new) != one.kept.key:
                 identity = f" GENERATED {one.kept.identity}" if one.kept.identity else ""
-                self.statements.append(f"ALTER SEQUENCE {written(new)} OWNED BY {written(name)}{identity}")
-        self._give_rights()
+                self.statements.append(f"ALTER SEQUENCE {sql_name(new)} OWNED BY {sql_name(name)}{identity}")
+        self._plan_privileges()
         self._add_keys()
         self._add_triggers()
 
@@ -94,35 +94,37 @@ class Plan:
 
     def _need_schema(self, schema: str) -> None:
         target: Object = ("SCHEMA", "main", schema.lower())
-        if target not in self.rights and not self._gateway.has_schema(schema):
+        if target not in self.privileges and not self._gateway.has_schema(schema):
             if target not in self._former.catalog.objects():
                 raise ProgrammingError(f'Schema with name "{schema}" does not exist!', sqlstate="3F000")
             self.statements.append(f"CREATE SCHEMA {quote_identifier(schema)}")
-            self.rights[target] = Rights.on(target, self._former.catalog.access)
+            self.privileges[target] = ObjectPrivileges.on(target, self._former.catalog.access)
 
     def _is_shared(self, sequence: FormerSequence) -> bool:
         now = self._gateway.catalog.sequence(*sequence.kept.key)
         if now is None or (sequence.kept.owner == self._former.table.key and now.owner is not None):
             return False
-        return self._fate.goes_on(sequence)
+        return self._history.is_continuous(sequence)
 
     def _make_sequence(self, sequence: FormerSequence) -> Name:
         kept = sequence.kept
         name = kept.schema, kept.name
         if kept.key in self._taken or (self._is_copy and kept.owner == self._former.table.key):
-            name = self._name[0], self._free(kept.name, lambda _: False)
+            name = self._name[0], self._unused_name(kept.name, lambda _: False)
             if kept.owner != self._former.table.key:
                 self.notices.append(
                     _warning(f'sequence "{kept.name}" was restarted, so the table uses "{name[1]}" instead')
                 )
         self._taken.add(folded(name))
         self._need_schema(name[0])
-        self.statements += self._former.sequence_statements(sequence, name, self._fate.last_drawn(sequence))
-        self.rights[(RELATION, *folded(name))] = self._fate.rights(kept.key)
+        self.statements += self._former.sequence_statements(
+            sequence, name, self._history.last_drawn(sequence)
+        )
+        self.privileges[(RELATION, *folded(name))] = self._history.privileges(kept.key)
         return name
 
     def _index_name(self, index: str) -> str:
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
 
             def is_used(name: str) -> bool:
                 catalog, schema = self._gateway.catalog, self._name[0]
@@ -131,23 +133,23 @@ class Plan:
                     for key, one in catalog.grouped.items()
                 )
 
-            name = self._free(index, is_used) if self._is_copy or is_used(index) else index
+            name = self._unused_name(index, is_used) if self._is_copy or is_used(index) else index
         self._taken.add(folded((self._name[0], name)))
         return name
 
-    def _free(self, former: str, is_used: Callable[[str], bool]) -> str:
+    def _unused_name(self, former: str, is_used: Callable[[str], bool]) -> str:
         """Derive an unused name for a dependent object: `t_id_seq` becomes `t_before_id_seq` for `t_before`."""
         schema, table = self._name
         wanted = f"{table}_{former.removeprefix(f'{self._former.table.name}_')}"
         names = chain([wanted], (f"{wanted}{number}" for number in count(1)))
         return next(name for name in names if folded((schema, name)) not in self._taken and not is_used(name))
 
-    def _give_rights(self) -> None:
+    def _plan_privileges(self) -> None:
         then, key = self._former.catalog.access, self._former.table.key
         target: Object = (RELATION, *folded(self._name))
-        had = Rights.on((RELATION, *key), then)
-        self.rights[target] = self._fate.rights(key)
-        has = Rights.on(target, self.rights[target].given(target, self._gateway.catalog.access))
+        had = ObjectPrivileges.on((RELATION, *key), then)
+        self.privileges[target] = self._history.privileges(key)
+        has = ObjectPrivileges.on(target, self.privileges[target].given(target, self._gateway.catalog.access))
         names = {role.identity: role.name for role in then.roles.values()}
         if has.owner != had.owner:
             owner = names[had.owner]
@@ -155,7 +157,9 @@ class Plan:
                 _warning(f'the table is owned by the superusers because "{owner}" no longer owns it')
             )
         if lost := [
-            names.get(role, role) for role, rights in had.grants.items() if has.grants.get(role) != rights
+            names.get(role, role)
+            for role, privileges in had.grants.items()
+            if has.grants.get(role) != privileges
         ]:
             self.notices.append(
                 _warning(f"privileges lost since then were not restored for {', '.join(lost)}")
@@ -163,10 +167,10 @@ class Plan:
 
     def _add_keys(self) -> None:
         for clause in self._former.foreign_keys:
-            self._add(Addition("a foreign key", f"ALTER TABLE {written(self._name)} ADD {clause}"))
+            self._add(Addition("a foreign key", f"ALTER TABLE {sql_name(self._name)} ADD {clause}"))
         for one in () if self._is_copy else self._former.referring:
             if self._gateway.catalog.listed_table(one.schema, one.name) is not None:
-                what = f'a foreign key of "{shown((one.schema, one.name))}"'
+                what = f'a foreign key of "{display_name((one.schema, one.name))}"'
                 self.notices.append(Addition(what, one.sql).left_out("other tables are not modified"))
 
     def _add_triggers(self) -> None:
@@ -174,12 +178,12 @@ class Plan:
         for trigger in self._former.triggers:
             addition = Addition(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
             target: Object = (TRIGGER, *trigger.definition.key[1:])
-            rights = Rights.on(target, self._former.catalog.access)
+            privileges = ObjectPrivileges.on(target, self._former.catalog.access)
             # A trigger without an owner would run as a superuser.
-            if rights.owner and rights.owner not in there:
+            if privileges.owner and privileges.owner not in there:
                 self.notices.append(addition.left_out("its owner no longer exists"))
             elif self._add(addition):
-                self.rights[target] = rights
+                self.privileges[target] = privileges
 
     def _add(self, addition: Addition) -> bool:
         if self._is_copy:

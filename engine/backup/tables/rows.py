@@ -17,13 +17,13 @@ import pyarrow as pa
 
 from ... import interruption
 from ...executor.dml.load import BATCH_ROWS
-from ...executor.dml.staged_load import arrow_moves
+from ...executor.dml.staged_load import are_arrow_safe
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...storage import duck, settings
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, quote_identifier, quote_string
-from .former import FormerTable, Name, written
+from .former_table import FormerTable, Name, sql_name
 
 Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
 
@@ -37,15 +37,15 @@ def load_rows(
     """
     name = f"restored_{uuid.uuid4().hex}"
     file, query = quote_string(str(folder / f"{name}.duckdb")), former.rows_sql(past)
-    with past.asking() as source:
-        settings.settle(source)
-        if arrow_moves(former.columns):
-            return _as_arrow(source, query, execute, _insert(former, table, quote_identifier(HANDED_IN)))
-        with interruption.woken_by_stop(partial(duck.interrupt, source)):
+    with past.internal_connection() as source:
+        settings.apply_baseline(source)
+        if are_arrow_safe(former.columns):
+            return _as_arrow(source, query, execute, _insert(former, table, quote_identifier(INPUT_ROWS)))
+        with interruption.wake_on_cancel(partial(duck.interrupt, source)):
             duck.execute(source, f"ATTACH {file} AS {name} (STORAGE_VERSION '{duck.STORAGE_VERSION}')")
             duck.execute(source, f"CREATE TABLE {name}.r AS {query}")
             duck.execute(source, f"DETACH {name}")
-    with running.asking(about_rows=False) as connection:
+    with running.internal_connection(about_rows=False) as connection:
         duck.execute(connection, f"ATTACH {file} AS {name} (READ_ONLY)")
         try:
             return execute(_insert(former, table, f"{name}.r"), None, None).rowcount
@@ -66,4 +66,4 @@ def _as_arrow(source: duck.Connection, query: str, execute: Execute, insert: str
 
 def _insert(former: FormerTable, table: Name, source: str) -> str:
     listed = ", ".join(quote_identifier(column.name) for column in former.columns)
-    return f"INSERT INTO {written(table)} ({listed}) SELECT * FROM {source}"
+    return f"INSERT INTO {sql_name(table)} ({listed}) SELECT * FROM {source}"

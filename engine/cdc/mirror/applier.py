@@ -16,7 +16,7 @@ from ...errors import DataError, ProgrammingError
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...parser.names import folded
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 from . import records
 from .changes import NetChanges
@@ -25,7 +25,7 @@ from .schema import target_of
 from .sessions import LocalSession
 from .type_mapping import converted, losses
 
-_ROWS = quote_identifier(HANDED_IN)
+_ROWS = quote_identifier(INPUT_ROWS)
 _TARGET = "mirrored_row"
 """An upsert needs an alias if its table is named `excluded`."""
 _Texts = Sequence[pa.Array | pa.ChunkedArray]

@@ -12,7 +12,7 @@ from ...errors import Error
 from . import pgoutput
 from .applier import Applier, diverged
 from .changes import KeyedChanges, KeylessChanges, OverwritingChanges
-from .failures import about, unfollowable
+from .failures import table_errors, unfollowable
 from .sessions import LocalSession
 
 BUFFER_BYTES = 16 << 20
@@ -102,7 +102,7 @@ class Batch:
         """Write all changes into the transaction, which is open afterwards."""
         self._begin()
         for oid, table in self._changed.items():
-            with about(self._name, table.mirrored):
+            with table_errors(self._name, table.mirrored):
                 net = table.changes.net()
                 if oid in self._resumed and any(moves for _, moves in net.patched):
                     raise diverged()  # The row under the old key may be a later one.
@@ -117,8 +117,8 @@ class Batch:
             if not table.changes.add(change):
                 self.flush()
                 table.changes.add(change)
-        except Error:  # Entering `about` for every change would cost more than the change itself.
-            with about(self._name, table.mirrored):
+        except Error:  # Entering `table_errors` for every change would cost more than the change itself.
+            with table_errors(self._name, table.mirrored):
                 raise
         self._changed[change.oid] = table
         self._bytes += size + _ROW_BYTES
@@ -134,7 +134,7 @@ class Batch:
             one.name for one in known if one.number <= mirrored.copied_number or one.name in columns
         ):
             raise unfollowable(self._name, mirrored, "it had other columns for a while")
-        with about(self._name, mirrored):
+        with table_errors(self._name, mirrored):
             overwrites = mirrored.keeps_rows or oid in self._resumed
             self._tables[oid] = _Table(
                 mirrored, Applier(self._session, self._name, mirrored, columns, overwrites=overwrites)

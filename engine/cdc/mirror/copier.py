@@ -26,7 +26,7 @@ from . import copy_text, origins, pgoutput, publications, records, schema, sourc
 from .applier import Applier
 from .batch import Batch
 from .connection import Connection, SourceError
-from .failures import RestartError, TableError, about
+from .failures import RestartError, TableError, table_errors
 from .migrations import matched
 from .progress import Progress
 from .sessions import LocalSession
@@ -96,7 +96,7 @@ class Copier:
             raise RestartError("a table has left the publication")
         parts = []
         for table in tables:
-            with self._about(table):
+            with self._table_errors(table):
                 schema.check_names([now := sources[table.key]])
                 try:
                     parts.append(_Part(table, now, source.lock(snapshot, now)))
@@ -112,7 +112,7 @@ class Copier:
             if part.now.columns != part.table.source.columns:
                 self._update(part, partial(MirroredTable.with_former, published=part.now))
             if self._gateway.catalog.listed_table(*part.table.key) is None:
-                with self._about(part.table):
+                with self._table_errors(part.table):
                     schema.create_table(self._session, replace(part.table, source=part.now))
             if part.table.keeps_rows and not self._count(part):
                 # After a crash, the rows of this copy must not pass for the mirror's own.
@@ -133,7 +133,7 @@ class Copier:
             _staging(self._name, part.now),
             part.table.stale.staged if part.table.stale else None,
         )
-        with self._about(part.table):
+        with self._table_errors(part.table):
             types = schema.wanted_types(self._session, part.table, part.now)
             table = self._gateway.catalog.listed_table(*staging.key)
             is_usable = table and table.primary_key and {one.name: one.type for one in table.columns} == types
@@ -183,12 +183,12 @@ class Copier:
         self._begin()
         keeping, own_rows = set(), {}
         for part in parts:  # All DDL comes first: after a write it would have to copy the table.
-            with self._about(part.table):
+            with self._table_errors(part.table):
                 if part.table.with_source(part.now).keeps_rows and self._count(part):
                     keeping.add(part.table.key)
                 schema.adopt(self._session, part.table, part.now, keeps_rows=part.table.key in keeping)
         for part in parts:
-            with self._about(part.table):
+            with self._table_errors(part.table):
                 keeps_rows = part.table.key in keeping
                 applier = Applier(
                     self._session, self._name, replace(part.table, source=part.now), overwrites=keeps_rows
@@ -232,10 +232,10 @@ class Copier:
         )
 
     @contextmanager
-    def _about(self, table: MirroredTable) -> Iterator[None]:
+    def _table_errors(self, table: MirroredTable) -> Iterator[None]:
         """Attribute errors and lock timeouts on either side to one table, so that it cannot block the other copies."""
         try:
-            with about(self._name, table):
+            with table_errors(self._name, table):
                 yield
         except (SourceError, LockTimeoutError) as error:
             if error.sqlstate != "55P03":

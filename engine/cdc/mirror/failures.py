@@ -9,7 +9,7 @@ from ...catalog.subscriptions import MirroredTable
 from ...errors import Error, OperationalError, ProgrammingError
 from .connection import SourceError
 
-_LASTING = ("0A", "22", "23", "2B", "42", "XX")
+_PERMANENT = ("0A", "22", "23", "2B", "42", "XX")
 """These SQLSTATE classes stem from data, schemas or bugs, so a retry would only repeat them."""
 
 
@@ -25,21 +25,21 @@ class RestartError(OperationalError):
     """The published tables have changed. The worker begins again, from what it has committed."""
 
 
-def is_lasting(error: Error) -> bool:
+def is_permanent(error: Error) -> bool:
     """Return whether an error is permanent, so that a retry would only repeat it."""
     # The publisher reports a relation that concurrent DDL has removed as an internal error.
-    return error.sqlstate.startswith(_LASTING) and not (
+    return error.sqlstate.startswith(_PERMANENT) and not (
         isinstance(error, SourceError) and error.sqlstate == "XX000"
     )
 
 
 @contextmanager
-def about(subscription: str, table: MirroredTable) -> Iterator[None]:
+def table_errors(subscription: str, table: MirroredTable) -> Iterator[None]:
     """Convert the block's permanent errors to a TableError."""
     try:
         yield
     except Error as error:
-        if not is_lasting(error) or isinstance(error, TableError):
+        if not is_permanent(error) or isinstance(error, TableError):
             raise
         alter = f"ALTER SUBSCRIPTION {subscription}"
         hint = (

@@ -18,7 +18,7 @@ from ...parser.mentions import identifiers
 from ...types import quote_identifier
 from . import publications, records, schema
 from .connection import Connection
-from .failures import TableError, about, is_lasting, unfollowable
+from .failures import TableError, is_permanent, table_errors, unfollowable
 from .progress import Progress
 from .sessions import LocalSession
 
@@ -157,7 +157,7 @@ class Migrations:
         )
 
     def _add_columns(self, table: MirroredTable, now: SourceTable) -> None:
-        with suppress(TableError, LockTimeoutError), about(self._name, table):
+        with suppress(TableError, LockTimeoutError), table_errors(self._name, table):
             schema.check_names([now])
             if schema.add_columns(self._session, self._connection, table, now):
                 followed = table.with_source(replace(now, name=table.source.name))
@@ -215,7 +215,7 @@ class Migrations:
                 self._session.execute(f"CREATE VIEW {old} WITH (security_invoker) AS {query}").close()
                 self._session.execute(f"GRANT SELECT ON {old} TO PUBLIC").close()
         except Error as error:
-            if not is_lasting(error) and not isinstance(error, LockTimeoutError):
+            if not is_permanent(error) and not isinstance(error, LockTimeoutError):
                 raise
         records.put_table(self._gateway, self._name, table.with_source(now))
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from ...catalog.subscriptions import ORIGINS
 from ...errors import ProgrammingError, SerializationError
 from ...lazy import dataclass
-from ...transactions.prepared import ON_MOST_NODES
+from ...transactions.prepared import MAJORITY_MODE
 from .pgoutput import Begin
 from .sessions import LocalSession
 
@@ -91,6 +91,6 @@ def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> 
 def commit(session: LocalSession) -> None:
     """Commit the batch durably enough to confirm the slot: on a majority, even in an asynchronous cluster."""
     if (transaction := session.context.connections.transactions.explicit) is not None:
-        transaction.modes.add(ON_MOST_NODES)
+        transaction.modes.add(MAJORITY_MODE)
     if session.execute("COMMIT").tag != "COMMIT":
         raise SerializationError("the batch was rolled back")

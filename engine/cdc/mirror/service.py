@@ -14,7 +14,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 
 from ... import interruption
-from ...catalog.standby import takes_no_changes
+from ...catalog.standby import standby_write_error
 from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, Notice, OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
@@ -66,7 +66,7 @@ class SubscriptionService:
             _check_slot_is_free(connection, subscription.slot, is_wanted=not new.create_slot)
             records.put(self._gateway, new.name, subscription)
             try:
-                interruption.go_on()  # The slot may have to wait, and all this is undone if it fails.
+                interruption.allow_cancel()  # The slot may have to wait, and all this is undone if it fails.
                 with subscriber_session(self._open_session, new.name, user) as session:
                     if new.create_slot:
                         source.create_slot(connection, subscription.slot, has_failover=new.failover)
@@ -77,7 +77,7 @@ class SubscriptionService:
             except BaseException:
                 connection.close()
                 # If this fails, the subscription remains for DROP SUBSCRIPTION.
-                with interruption.undisturbed(), suppress(Error):
+                with interruption.uninterruptible(), suppress(Error):
                     self._drop(subscription if new.create_slot else replace(subscription, slot=""))
                 raise
         created = (
@@ -105,7 +105,7 @@ class SubscriptionService:
         ):
             with self._changing(name):
                 aligned = verification.align(session, snapshot, records.find(self._gateway, name))
-            interruption.go_on()
+            interruption.allow_cancel()
             return verification.compare(session, snapshot, *aligned)
 
     def set_stops_on_change(self, name: str, *, stops: bool) -> None:
@@ -131,7 +131,7 @@ class SubscriptionService:
             return self._drop(records.find(self._gateway, name))
 
     def statuses(self) -> Sequence[SubscriptionStatus]:
-        workers = self._workers if self._gateway.makes_changes else {}
+        workers = self._workers if self._gateway.accepts_writes else {}
         # The lag comes first: a table is marked stale before the others move on.
         lags_s = {name: worker.progress.lag_s for name, worker in list(workers.items())}
         return [
@@ -141,7 +141,7 @@ class SubscriptionService:
 
     def wake(self) -> None:
         with self._guard:
-            if self._is_closed or not self._gateway.makes_changes:
+            if self._is_closed or not self._gateway.accepts_writes:
                 return
             self._workers = {name: one for name, one in self._workers.items() if one.is_alive}
             for one in self._gateway.catalog.subscriptions:
@@ -157,7 +157,7 @@ class SubscriptionService:
     @contextmanager
     def _changing(self, name: str, *, is_new: bool = False) -> Iterator[None]:
         if self._gateway.catalog.standby is not None:
-            raise takes_no_changes()
+            raise standby_write_error()
         with self._statement:
             if not is_new:
                 records.find(self._gateway, name)
@@ -215,7 +215,7 @@ class SubscriptionService:
         records.put(
             self._gateway, name, subscription := replace(subscription, tables=tuple(tables), system_id="")
         )
-        interruption.go_on()
+        interruption.allow_cancel()
         source.create_slot(connection, slot, has_failover=subscription.has_failover)
         lsn = source.slot_state(connection, slot).confirmed_lsn or 0
         origins.advance(session, name, origin, replace(origin, lsn=lsn, last_commit=None))
@@ -245,7 +245,7 @@ class SubscriptionService:
             records.update(self._gateway, subscription.name, lambda _: planned)
             session.execute("ROLLBACK").close()
         except BaseException:
-            with interruption.undisturbed(), suppress(Error):
+            with interruption.uninterruptible(), suppress(Error):
                 if session.context.connections.transactions.explicit is not None:
                     session.execute("ROLLBACK").close()
                 for table in created:

@@ -43,5 +43,5 @@ def subscriber_session(open_session: OpenSession, name: str, user: str = "") -> 
     """Open a session for a subscription. Cancels of the calling statement reach it, and `user` owns new tables."""
     with closing(open_session(Client(user, application=f"subscription {name}"))) as session:
         session.is_counted, session.context.connections.is_subscriber = False, True
-        with interruption.woken_by_stop(session.cancel):
+        with interruption.wake_on_cancel(session.cancel):
             yield session

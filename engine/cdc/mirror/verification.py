@@ -15,12 +15,12 @@ from ...errors import OperationalError, SerializationError
 from ...gateway.services.subscriptions import VerifiedTable
 from . import copy_text, origins, pgoutput, records, source
 from .applier import Applier
+from .apply_loop import Stream
 from .connection import Connection
 from .failures import RestartError
 from .migrations import Migrations
 from .progress import Progress
 from .sessions import LocalSession
-from .streaming import Stream
 
 _CHUNK_BYTES = 32 << 20
 

@@ -18,10 +18,10 @@ from ...catalog.subscriptions import MirroredTable, Subscription
 from ...errors import Error, QueryCanceledError, as_error
 from ...gateway.gateway import Gateway
 from ...threads import join_canceling, start_thread
-from . import continuity, origins, records, streaming
+from . import apply_loop, continuity, origins, records
 from .connection import Connection
 from .copier import Copier
-from .failures import RestartError, TableError, is_lasting
+from .failures import RestartError, TableError, is_permanent
 from .migrations import Migrations
 from .progress import Progress
 from .sessions import LocalSession, OpenSession, subscriber_session
@@ -65,7 +65,7 @@ class Worker:
 
     @property
     def _is_wanted(self) -> bool:
-        return not self._stopping.is_set() and self._gateway.makes_changes
+        return not self._stopping.is_set() and self._gateway.accepts_writes
 
     def _check(self, *, is_copy: bool = False) -> None:
         if not self._is_wanted or (is_copy and not self._subscription.is_active):
@@ -96,7 +96,7 @@ class Worker:
                 )
             elif error is not None:
                 self.progress.error = error
-                self._stop_if_lasting(error)
+                self._stop_if_permanent(error)
             self._stopping.wait(delay_s)
         if self._copier is not None:
             join_canceling(self._copier, self._cancel)
@@ -126,10 +126,10 @@ class Worker:
             origin = origins.read(session, self._name)
             progress.lsn, progress.as_of_us = origin.lsn, max(origin.as_of_us, progress.as_of_us)
             with closing(connect()) as control:
-                state = streaming.sample(control, subscription, progress)
+                state = apply_loop.sample(control, subscription, progress)
                 if not subscription.is_active:
                     progress.error = None
-                    self._stopping.wait(streaming.IDLE_S)
+                    self._stopping.wait(apply_loop.IDLE_S)
                     return
                 continuity.check_slot(subscription, state, origin.lsn)
                 if self._checked_start != state.started_at:
@@ -150,9 +150,9 @@ class Worker:
                     and not any(one.is_streamed or one.error for one in self._subscription.tables)
                 ):
                     progress.error = None
-                    self._copier.join(streaming.SAMPLE_S)  # No table needs the stream yet.
+                    self._copier.join(apply_loop.SAMPLE_S)  # No table needs the stream yet.
                     return
-                stream = streaming.Stream(session, control, self._subscription, origin, progress, migrations)
+                stream = apply_loop.Stream(session, control, self._subscription, origin, progress, migrations)
                 with closing(connect(is_replication=True)) as connection:
                     stream.run(connection, self._tend_copies)
 
@@ -187,11 +187,11 @@ class Worker:
         began_s = time.monotonic()
         error = self._outcome(attempt)
         now_s = time.monotonic()
-        if isinstance(error, TableError) and not (self._subscription.stops_on_change and is_lasting(error)):
+        if isinstance(error, TableError) and not (self._subscription.stops_on_change and is_permanent(error)):
             self._retry_at_s[error.key] = now_s + max(
-                COPY_RETRY_S, 10 * (now_s - began_s) * is_lasting(error)
+                COPY_RETRY_S, 10 * (now_s - began_s) * is_permanent(error)
             )
-            if is_lasting(error):
+            if is_permanent(error):
                 self._update(
                     error.key,
                     partial(MirroredTable.with_staleness, error=error.message, hint=error.hint, staged=None),
@@ -199,7 +199,7 @@ class Worker:
         elif error is not None:
             self.progress.copy_error = error
             self._retry_at_s |= dict.fromkeys(self._copying, now_s + _RETRY_MAX_S)
-            self._stop_if_lasting(error)
+            self._stop_if_permanent(error)
         self._copying = frozenset()
 
     def _update(self, key: tuple[str, str], change: Callable[[MirroredTable], MirroredTable]) -> None:
@@ -208,8 +208,8 @@ class Worker:
         except Error as error:  # The next attempt meets the cause again.
             self.progress.error = error
 
-    def _stop_if_lasting(self, error: Error) -> None:
-        if is_lasting(error):
+    def _stop_if_permanent(self, error: Error) -> None:
+        if is_permanent(error):
             hint = error.hint or f"Remove the cause, then run ALTER SUBSCRIPTION {self._name} ENABLE."
             oid = error.oid if isinstance(error, TableError) else 0
             oid = continuity.ALL_TABLES if isinstance(error, continuity.GapError) else oid

@@ -15,37 +15,37 @@ from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 
 from ... import interruption
-from ...backup.replaying import Replayed
+from ...backup.replay import ArchiveReplayer
 from ...catalog.model import Catalog, Table
 from ...catalog.uncommitted import Key
 from ...errors import OperationalError, ProgrammingError
 from ...gateway.gateway import Gateway
-from ...parser.subscribe import written
+from ...parser.subscribe import format_table_name
 from ...storage import duck
 from ...storage.archive.changes import Changes
 from ...storage.archive.timeline import BaseBackup, Timeline
 from . import positions
 from .decoder import Decoder
-from .feed import LOOK_S, Beginning, Decoded
+from .feed import POLL_S, Decoded, StartPoint
 from .privileges import Subscriber
 from .replayed_rows import rows_of
 
-MOST = 8
+MAX_COPIES = 8
 """A database may have this many copies at a time on each node."""
 
 
-class _Places:
+class _CopySlots:
     """This limits the number of a database's concurrent copies."""
 
     def __init__(self, _gateway: Gateway) -> None:
-        self._free = threading.BoundedSemaphore(MOST)
+        self._free = threading.BoundedSemaphore(MAX_COPIES)
 
     @contextmanager
     def taken(self) -> Iterator[None]:
         """Hold a slot for a copy. Raises OperationalError if none is free."""
         if not self._free.acquire(blocking=False):
             raise OperationalError(
-                f"too many subscriptions need a copy of the database: the limit is {MOST}",
+                f"too many subscriptions need a copy of the database: the limit is {MAX_COPIES}",
                 sqlstate="53400",
                 hint="Retry when they have read their snapshots and caught up, or connect to another node.",
                 retryable=True,
@@ -60,15 +60,15 @@ class Copy:
     """This `Feed` replays the log on a private copy, which may use up to `memory_bytes`."""
 
     def __init__(
-        self, subscriber: Subscriber, timeline: Timeline, beginning: Beginning, memory_bytes: int
+        self, subscriber: Subscriber, timeline: Timeline, beginning: StartPoint, memory_bytes: int
     ) -> None:
         self._subscriber = subscriber
         self._timeline = timeline
         self._beginning = beginning
         self._memory_bytes = memory_bytes
         with ExitStack() as stack:
-            stack.enter_context(subscriber.gateway.shared(_Places).taken())
-            self.decoder = self._bring(stack)
+            stack.enter_context(subscriber.gateway.shared(_CopySlots).taken())
+            self.decoder = self._replay_to_start(stack)
             self.start = max(beginning.after, self.decoder.applied)
             self.tables = self._found()
             self.decoder.follow(self.tables)
@@ -97,17 +97,17 @@ class Copy:
         return self.decoder.decode(limit)
 
     def close(self) -> None:
-        with interruption.undisturbed():
+        with interruption.uninterruptible():
             self._stack.close()
 
-    def _bring(self, stack: ExitStack) -> Decoder:
+    def _replay_to_start(self, stack: ExitStack) -> Decoder:
         beginning = self._beginning
         text = positions.position_text(self._timeline.name, beginning.after)
         is_strict = beginning.is_exact and not beginning.with_snapshot
         for base in self._bases():
             with ExitStack() as attempt:
                 decoder = self._open(attempt, base)
-                with interruption.woken_by_stop(partial(duck.interrupt, decoder.connection)):
+                with interruption.wake_on_cancel(partial(duck.interrupt, decoder.connection)):
                     decoder.begin(base, copies=is_strict)
                     decoder.advance(beginning.after)
                     if decoder.position < beginning.after:
@@ -132,7 +132,9 @@ class Copy:
         path = scratch / f"subscription-{uuid.uuid4().hex}"
         stack.callback(shutil.rmtree, path, ignore_errors=True)
         # With one thread, DuckDB picks the same of several duplicate rows each time, even for an older WAL.
-        replayed = stack.enter_context(Replayed.open(self._timeline, base, path, 1, f"{self._memory_bytes}B"))
+        replayed = stack.enter_context(
+            ArchiveReplayer.open(self._timeline, base, path, 1, f"{self._memory_bytes}B")
+        )
         changes = stack.enter_context(Changes(self._timeline, base.start, scratch))
         return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
 
@@ -140,7 +142,7 @@ class Copy:
         decoder = self.decoder
         for key, table in zip(self._subscriber.keys, decoder.tables, strict=True):
             if table is None and key in decoder.catalog.grouped:
-                raise over_groups(key)
+                raise became_distributed(key)
             if table is None:
                 raise missing(key, positions.position_text(self._timeline.name, self.start))
         self._subscriber.check_past(decoder.catalog)
@@ -149,7 +151,7 @@ class Copy:
 
 def wait(gateway: Gateway, timeline: Timeline) -> None:
     """Sleep until the next poll of the archive. Raises errors.Error."""
-    time.sleep(LOOK_S)
+    time.sleep(POLL_S)
     interruption.check()
     check_timeline(gateway, timeline)
 
@@ -173,7 +175,7 @@ def missing(key: Key, position: str) -> ProgrammingError:
     )
 
 
-def over_groups(key: Key) -> OperationalError:
+def became_distributed(key: Key) -> OperationalError:
     """Return the error for using a single log's position with a table that has become distributed."""
     return OperationalError(
         f"table {shown_name(*key)} has become distributed, so its earlier positions no longer apply",
@@ -184,4 +186,4 @@ def over_groups(key: Key) -> OperationalError:
 
 def shown_name(schema: str, name: str) -> str:
     """Format a table's name for result rows and messages."""
-    return written([name] if schema.lower() == "main" else [schema, name])
+    return format_table_name([name] if schema.lower() == "main" else [schema, name])

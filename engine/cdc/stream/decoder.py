@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 
 from ... import interruption
-from ...backup.replaying import TOGETHER, TOGETHER_BYTES, Replayed, catalog_in
+from ...backup.replay import BATCH_BYTES, BATCH_COMMITS, ArchiveReplayer, decode_catalog
 from ...catalog.model import REFERENCE_SHARD, Catalog, Table
 from ...catalog.uncommitted import Key, closed_tables
 from ...gateway.columns import stored
@@ -27,12 +27,12 @@ from ...storage.archive.changes import CatalogChange, Change, Changes, Commit
 from ...storage.archive.timeline import BaseBackup
 from ...types import quote_identifier
 from . import net_changes
-from .caught import Caught
 from .feed import Decoded, definition_of, is_changing
 from .replayed_rows import Replay, rows_of
+from .row_buffer import ChangeBuffer
 
 _CHECKPOINT_S = 60.0
-_CHECKPOINT_BYTES = 4 * TOGETHER_BYTES
+_CHECKPOINT_BYTES = 4 * BATCH_BYTES
 """This bounds the changes that DuckDB holds in memory until a checkpoint."""
 
 
@@ -57,7 +57,7 @@ class _Watch:
     copy: str
     table: Table | None = None
     hold: _Hold = _Hold.NONE
-    caught: Caught | None = None
+    caught: ChangeBuffer | None = None
 
 
 class Decoder:
@@ -66,7 +66,7 @@ class Decoder:
     Call `begin`, then `advance` or `settle`, then `follow`, and then `decode` repeatedly.
     """
 
-    def __init__(self, replayed: Replayed, changes: Changes, keys: Sequence[Key]) -> None:
+    def __init__(self, replayed: ArchiveReplayer, changes: Changes, keys: Sequence[Key]) -> None:
         self._replayed = replayed
         self._changes = changes
         self._replay = Replay(replayed.gateway)
@@ -150,7 +150,7 @@ class Decoder:
                 if watch.hold is _Hold.COPIED
                 else rows_of(self._table(watch.key) or table)
             )
-            watch.caught = Caught(self.connection, number, table, rows)
+            watch.caught = ChangeBuffer(self.connection, number, table, rows)
 
     def decode(self, limit: int | None) -> Decoded | None:
         """Apply the next changes up to `limit`, or return None. This invalidates the previous batch's queries."""
@@ -193,7 +193,7 @@ class Decoder:
         changes: list[Change] = []
         size_bytes = 0
         is_held = not self.is_settled
-        while len(changes) < TOGETHER and size_bytes < TOGETHER_BYTES and (change := self._next(limit)):
+        while len(changes) < BATCH_COMMITS and size_bytes < BATCH_BYTES and (change := self._next(limit)):
             changes.append(change)
             # The commit that decides a transaction's DDL writes the reference shard.
             if isinstance(change, CatalogChange) or (is_held and REFERENCE_SHARD in change.shards):
@@ -209,7 +209,7 @@ class Decoder:
         """After a batch's commits, apply its catalog and suspend or resume capture. Return any redefined table."""
         last = changes[-1]
         if isinstance(last, CatalogChange):
-            coming = catalog_in(last.data)
+            coming = decode_catalog(last.data)
             for watch in self._watches:
                 self._hold(watch, coming)
             self._replayed.apply([last])

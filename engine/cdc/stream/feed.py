@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from ...storage import duck
     from ...storage.archive.changes import Change
 
-LOOK_S = 0.25
+POLL_S = 0.25
 """The archive is polled at this interval."""
 
 
 @dataclass(frozen=True, slots=True)
-class Beginning:
+class StartPoint:
     """A feed starts after the position `after`, or at a later one unless `is_exact`.
 
     With `is_time`, positions are commit times, as for distributed tables, instead of positions in a single log.

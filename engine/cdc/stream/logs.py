@@ -1,12 +1,12 @@
 """This module merges the archived logs of a database and its replication groups into one order.
 
-Commit times respect causality, even between nodes (`proxy/node/carried_time.py`). A distributed transaction is ordered
-by its decision, which comes after everything it waited for and before everything that waited for it. Its other parts
-commit later, and are found by reading ahead. A time therefore says exactly which transactions have been read, as in a
-restore.
+Commit times respect causality, even between nodes (`proxy/node/clock_propagation.py`). A distributed transaction is
+ordered by its decision, which comes after everything it waited for and before everything that waited for it. Its other
+parts commit later, and are found by reading ahead. A time therefore says exactly which transactions have been read, as
+in a restore.
 
 A transaction is delivered whole, and only when no log can produce an earlier one. All methods raise errors.Error.
-`captured.py` checks that the logs have the wanted rows.
+`captured_feed.py` checks that the logs have the wanted rows.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from typing import cast
 
 from ... import interruption
 from ...backup.outlines import group_location, outlines_from
-from ...backup.replaying import catalog_in
+from ...backup.replay import decode_catalog
 from ...catalog.capture import DECISIONS_TABLE, PREPARED_TABLE
 from ...catalog.model import Catalog
 from ...errors import OperationalError
@@ -89,7 +89,7 @@ class Log:
     @property
     def catalog(self) -> Catalog | None:
         if isinstance(self._catalog, bytes):
-            self._catalog = catalog_in(self._catalog)
+            self._catalog = decode_catalog(self._catalog)
         return self._catalog
 
     @property

@@ -55,7 +55,7 @@ def snapshot(table: Table, rows: str) -> str:
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
 
-def side_by_side(tables: Sequence[Table], queries: Sequence[str], types: Sequence[str]) -> str:
+def combined_query(tables: Sequence[Table], queries: Sequence[str], types: Sequence[str]) -> str:
     """Combine several tables' queries into one ordered query for the commit, table number, kind and all columns.
 
     `types` has the type to cast each column to, or an empty string for no cast.

@@ -10,7 +10,7 @@ import re
 from ...errors import OperationalError, ProgrammingError
 
 _POSITION = re.compile(r"(\d{8}T\d+-[0-9a-f]+)/t?(\d{16,20})")
-_ANEW = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
+_START_OVER_HINT = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
 
 
 def position_text(timeline: str, position: int, *, is_time: bool = False) -> str:
@@ -38,7 +38,7 @@ def parse_position(text: str, timeline: str) -> int:
             sqlstate="22023",
             detail="The position is from another database, or from before this one was restored or its archive was "
             "set.",
-            hint=_ANEW,
+            hint=_START_OVER_HINT,
         )
     return int(found[2])
 
@@ -48,7 +48,7 @@ def expired(text: str) -> OperationalError:
     return OperationalError(
         f"position '{text}' has expired: the archive has no earlier base backup",
         sqlstate="72000",
-        hint=f"{_ANEW} SHOW BACKUPS lists the recovery windows.",
+        hint=f"{_START_OVER_HINT} SHOW BACKUPS lists the recovery windows.",
     )
 
 
@@ -58,10 +58,12 @@ def uncaptured(table: str, text: str) -> OperationalError:
         f"the changes of table {table} after position '{text}' were not captured",
         sqlstate="72000",
         detail="archive_capture did not name the table, or a replication group was not archiving yet.",
-        hint=_ANEW,
+        hint=_START_OVER_HINT,
     )
 
 
 def ahead(text: str) -> ProgrammingError:
     """Return the error for a position past the end of the archive."""
-    return ProgrammingError(f"position '{text}' is past the end of the archive", sqlstate="22023", hint=_ANEW)
+    return ProgrammingError(
+        f"position '{text}' is past the end of the archive", sqlstate="22023", hint=_START_OVER_HINT
+    )

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...access.rights import TableRight
+from ...access.privileges import TablePrivilege
 from ...access.roles import RELATION, Access
 from ...catalog.model import Catalog
 from ...catalog.uncommitted import Key
@@ -35,8 +35,8 @@ class Subscriber:
             if self.gateway.catalog.listed_table(*key) is None:
                 if then is not None and then.listed_table(*key) is not None:
                     self._check_in(role, key, then)
-            elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TableRight.SELECT):
-                raise denied_on(key, TableRight.SELECT)
+            elif not self.gateway.access.rules.may_on(role, (RELATION, *key), TablePrivilege.SELECT):
+                raise denied_on(key, TablePrivilege.SELECT)
             _check_sees_all_rows(self.gateway.access.rules, role, key)
 
     def check_past(self, then: Catalog) -> None:
@@ -57,7 +57,7 @@ class Subscriber:
     def _check_in(self, role: str, key: Key, then: Catalog) -> None:
         rules = then.access.with_roles_of(self.gateway.access.rules)
         _check_sees_all_rows(rules, role, key)
-        if not rules.may_on(role, (RELATION, *key), TableRight.SELECT):
+        if not rules.may_on(role, (RELATION, *key), TablePrivilege.SELECT):
             raise ProgrammingError(
                 f"permission denied for table {'.'.join(key)} as of that position",
                 sqlstate="42501",

@@ -11,7 +11,7 @@ from itertools import groupby
 from ... import interruption
 from ...catalog.model import Table
 from ...gateway.gateway import Gateway
-from ...gateway.participants import reach
+from ...gateway.participants import affected_rows
 from ...gateway.participants.row_changes import BEFORE_NEW_ROWS, RowChanges
 from ...gateway.shards.names import table_on, use_shard
 from ...parser.target import name_of_target
@@ -20,7 +20,7 @@ from ...storage.archive.changes import Commit
 from ...storage.operations import MOST_JOINED, RUN_PREPARED, Operation, apply, expanded, joined
 from ...storage.rows import CHUNK_BYTES
 from ...types import quote_identifier
-from .caught import Caught
+from .row_buffer import ChangeBuffer
 
 _Numbered = tuple[int, Operation]
 """This pairs a commit's index in the batch with one of its operations."""
@@ -33,9 +33,9 @@ class Replay:
         self._gateway = gateway
         self.connection = gateway.instance.cursor()
         self._shard: int | None = None
-        settings.settle(self.connection)
+        settings.apply_baseline(self.connection)
 
-    def run(self, commits: Sequence[Commit], catching: Sequence[Caught]) -> None:
+    def run(self, commits: Sequence[Commit], catching: Sequence[ChangeBuffer]) -> None:
         """Replay commits, and buffer their changed rows under each commit's index in the list."""
         for shard, operations in _by_shard(self.connection, commits):
             if shard != self._shard:
@@ -55,16 +55,18 @@ class Replay:
         """Run a statement."""
         duck.execute(self.connection, sql)
 
-    def _defined(self, caught: Caught) -> Table:
+    def _defined(self, caught: ChangeBuffer) -> Table:
         return self._gateway.catalog.tables[caught.table.key]
 
-    def _targets(self, here: dict[tuple[str, str], Caught]) -> Callable[[Operation], tuple[str, str] | None]:
+    def _targets(
+        self, here: dict[tuple[str, str], ChangeBuffer]
+    ) -> Callable[[Operation], tuple[str, str] | None]:
         """Return a function that finds which of these tables an operation writes, if any."""
         schemas = {one.name.lower() for one in self._gateway.catalog.definitions if one.kind == "SCHEMA"}
 
         def target_of(operation: Operation) -> tuple[str, str] | None:
             sql = operation.sql[: operation.head or None]
-            name = name_of_target(sql) if here and reach.verb_of(sql) is not None else None
+            name = name_of_target(sql) if here and affected_rows.verb_of(sql) is not None else None
             if name is None:
                 return None
             # In a two-part name, the first part is a database unless it is a schema. Every shard has `duckraft`.
@@ -74,7 +76,7 @@ class Replay:
 
         return target_of
 
-    def _catch(self, caught: Caught, shard: int, operations: Iterable[_Numbered]) -> None:
+    def _catch(self, caught: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
         has_numbers = all(column.name.lower() != "rowid" for column in self._defined(caught).columns)
         for is_listed, some in groupby(operations, key=lambda one: has_numbers and _lists_rows(one[1])):
             waiting = list(some)
@@ -88,9 +90,11 @@ class Replay:
                     self._catch_one(caught, shard, *waiting[start])
                 self.execute("COMMIT")
 
-    def _catch_listed(self, caught: Caught, shard: int, inserts: Sequence[_Numbered]) -> None:
+    def _catch_listed(self, caught: ChangeBuffer, shard: int, inserts: Sequence[_Numbered]) -> None:
         """Replay many small inserts at once, and attribute the new rows to commits by their order."""
-        changes = [change for change, operation in inserts for _ in range(reach.listed_rows(operation))]
+        changes = [
+            change for change, operation in inserts for _ in range(affected_rows.listed_rows(operation))
+        ]
         for operation in joined(operation for _, operation in inserts):
             apply(self.connection, operation)
         table = table_on(shard, caught.table.schema, caught.table.name)
@@ -99,7 +103,7 @@ class Replay:
             f" (SELECT {_listed(caught.table)} FROM {table} WHERE rowid > {BEFORE_NEW_ROWS} ORDER BY rowid)"
         )
 
-    def _catch_one(self, caught: Caught, shard: int, change: int, operation: Operation) -> None:
+    def _catch_one(self, caught: ChangeBuffer, shard: int, change: int, operation: Operation) -> None:
         changes = RowChanges(
             self._gateway, self.connection, self._defined(caught), shard, caught.table.columns
         )

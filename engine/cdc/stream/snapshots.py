@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from ...backup.clusters import ClusterArchive
 from ...backup.outlines import outlines_from
-from ...backup.restoring import Target, choose
+from ...backup.point_in_time import Target, choose_base_backup
 from ...backup.scratch_database import scratch_place
 from ...consensus.coordination.outline import group_in
 from ...storage import rows
@@ -19,26 +19,26 @@ if TYPE_CHECKING:
     from ...catalog.uncommitted import Key
     from ...gateway.gateway import Gateway
     from ...storage.archive.timeline import Timeline
-    from .caught import Caught
+    from .row_buffer import ChangeBuffer
 
 
 def read_snapshot(
     gateway: Gateway,
     timeline: Timeline,
     time_us: int,
-    tables: Sequence[Caught],
+    tables: Sequence[ChangeBuffer],
     owners: Mapping[Key, Collection[str]],
 ) -> None:
     """Fill the buffers with their tables' rows. `owners` lists the groups that together hold each row once."""
     target = Target(time_us)
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
     with scratch_place(gateway) as place:
-        place.restore(*choose(timeline.objects, target, timeline.name), target)
+        place.restore(*choose_base_backup(timeline.objects, target, timeline.name), target)
         outlines = outlines_from(timeline, time_us)
         groups = archive.restore_groups(place.path, time_us, outlines, place.threads, place.memory_limit)
         paths = {HOME: place.path} | {one.name.lower(): group_in(place.folder, one) for one in groups}
         for name in set[str]().union(*owners.values()):
-            with place.opened(paths[name]) as past, past.asking() as connection:
+            with place.opened(paths[name]) as past, past.internal_connection() as connection:
                 for caught in (one for one in tables if name in owners[one.table.key]):
                     table = replace(caught.table, placements=past.catalog.tables[caught.table.key].placements)
                     types = [one.type for one in table.columns]

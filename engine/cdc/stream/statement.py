@@ -18,12 +18,19 @@ from ...gateway.services.access_control import EMBEDDED
 from ...gateway.services.sessions import Client
 from ...parser.names import folded
 from ...parser.statement import Statement
-from ...parser.subscribe import ASK_POSITION, LEADING, Subscribe, parse_names, parse_subscribe, written
+from ...parser.subscribe import (
+    ASK_POSITION,
+    LEADING,
+    Subscribe,
+    format_table_name,
+    parse_names,
+    parse_subscribe,
+)
 from ...parser.target import name_of_target
 from ...storage.archive.timeline import Timeline
 from ...types import Column, Parameters, quote_identifier
 from .copies import wait
-from .feed import Beginning
+from .feed import StartPoint
 from .positions import is_time, parse_position, position_text
 from .privileges import Subscriber
 from .subscription import Subscription
@@ -65,7 +72,7 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
 
 def _bounds(
     context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
-) -> tuple[Beginning, int | None]:
+) -> tuple[StartPoint, int | None]:
     """Return a subscription's start, and its end position or None if it is unbounded."""
     gateway = context.gateway
     given = None if asked.position is None else parse_position(asked.position, timeline.name)
@@ -75,15 +82,15 @@ def _bounds(
         wait(gateway, timeline)  # The first base backup is being taken.
     now = 0
     if given is None or asked.until_now:
-        with closing(context.run(_asking(gateway, keys), None)) as result:
+        with closing(context.run(_position_request(gateway, keys), None)) as result:
             now = parse_position(result.fetchall()[0][by_time], timeline.name)
     else:
         _ask_capture(gateway, keys)
-    beginning = Beginning(now if given is None else given, given is not None, asked.with_snapshot, by_time)
+    beginning = StartPoint(now if given is None else given, given is not None, asked.with_snapshot, by_time)
     return beginning, now if asked.until_now else None
 
 
-def _asking(gateway: Gateway, keys: Sequence[Key]) -> str:
+def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
     """Return the statement that makes the primary capture the existing tables among `keys` and report its position."""
     names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
     return f"{ASK_POSITION} OF {', '.join(names)}"
@@ -92,7 +99,7 @@ def _asking(gateway: Gateway, keys: Sequence[Key]) -> str:
 def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
     if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
         with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
-            session.execute(_asking(gateway, keys)).close()
+            session.execute(_position_request(gateway, keys)).close()
 
 
 def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
@@ -136,13 +143,13 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
     """Resolve a table name to its key. With `is_past`, a superuser may name a dropped table."""
     gateway = context.gateway
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
-    meant = name_of_target(context.as_meant(insert)) or name
+    meant = name_of_target(context.translate_nested(insert)) or name
     schema, last = gateway.schema_and_name(meant)
     key = (schema.lower(), last.lower())
     if gateway.is_elsewhere(meant) or (len(meant) == 1 and folded(last) in context.temporaries):
         raise _no_table(name)
     if key not in {*gateway.catalog.tables, *gateway.catalog.grouped} and not (
-        is_past and gateway.access.may_everything(context.client)
+        is_past and gateway.access.is_unrestricted(context.client)
     ):
         raise _no_table(name)
     return key
@@ -150,7 +157,7 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
 
 def _no_table(name: tuple[str, ...]) -> ProgrammingError:
     return ProgrammingError(
-        f"table {written(name)} does not exist",
+        f"table {format_table_name(name)} does not exist",
         sqlstate="42P01",
         hint="SUBSCRIBE does not support views, temporary tables or attached tables. SHOW TABLES lists the tables.",
     )

@@ -5,7 +5,7 @@ It reads captured rows where the log has them, and otherwise a private copy, unt
 All work happens in the reader's thread, so a slow reader delays no other session. No row is delivered without the
 privilege to read its table. The copy is deleted however the subscription ends.
 
-`statement.py` handles the statement, and `captured.py` and `copies.py` implement the feeds.
+`statement.py` handles the statement, and `captured_feed.py` and `copies.py` implement the feeds.
 """
 
 from __future__ import annotations
@@ -23,17 +23,17 @@ from ...catalog.capture import is_streamed
 from ...catalog.model import Table
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...gateway.results.row_source import BATCH_ROWS
-from ...parser.subscribe import GOES_ON, LEADING, RowKind, written
+from ...parser.subscribe import LEADING, RESUME_DETAIL_PREFIX, RowKind, format_table_name
 from ...storage import duck
 from ...storage.archive.changes import Change, Commit
-from ...storage.archive.timeline import Timeline, moment
+from ...storage.archive.timeline import Timeline, to_datetime
 from ...storage.error_monitor import OUT_OF_MEMORY
 from ...storage.returning import texts
 from ...types import Column, Row
 from . import copies, net_changes, positions
-from .captured import CapturedFeed, UncapturedError
-from .copies import Copy, check_timeline, over_groups, shown_name
-from .feed import LOOK_S, Beginning, Decoded, Feed, definition_of, is_changing
+from .captured_feed import CapturedFeed, UncapturedError
+from .copies import Copy, became_distributed, check_timeline, shown_name
+from .feed import POLL_S, Decoded, Feed, StartPoint, definition_of, is_changing
 from .privileges import Subscriber
 
 PROGRESS_S = 10.0
@@ -56,7 +56,7 @@ class Subscription:
         self,
         subscriber: Subscriber,
         timeline: Timeline,
-        beginning: Beginning,
+        beginning: StartPoint,
         until: int | None,
         ask_capture: Callable[[], None],
         *,
@@ -74,12 +74,15 @@ class Subscription:
         self._is_closed = False
         self._ready: list[Row] = []
         self._most_memory_bytes = subscriber.gateway.transactions.memory.limit_bytes or sys.maxsize
-        self._memory_bytes = max(self._most_memory_bytes // copies.MOST, LEAST_MEMORY_BYTES)
+        self._memory_bytes = max(self._most_memory_bytes // copies.MAX_COPIES, LEAST_MEMORY_BYTES)
         self._feed = self._open(beginning)
         self._tables = self._feed.tables
         self._names = [shown_name(table.schema, table.name) for table in self._tables]
         own = [
-            Column(column.name if len(self._tables) == 1 else f"{name}.{written([column.name])}", column.type)
+            Column(
+                column.name if len(self._tables) == 1 else f"{name}.{format_table_name([column.name])}",
+                column.type,
+            )
             for name, table in zip(self._names, self._tables, strict=True)
             for column in table.columns
         ]
@@ -94,7 +97,7 @@ class Subscription:
             self._check()
             if not self._ready:
                 try:
-                    with interruption.woken_by_stop(self._wake):
+                    with interruption.wake_on_cancel(self._wake):
                         self._ready = next(self._batches, [])
                 except Error:
                     self._check_open()
@@ -124,7 +127,7 @@ class Subscription:
 
     # Feeds
 
-    def _open(self, beginning: Beginning) -> Feed:
+    def _open(self, beginning: StartPoint) -> Feed:
         is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
         if self._is_time or is_due:
             try:
@@ -150,15 +153,15 @@ class Subscription:
 
     # DuckDB holds all of an UPDATE's changes in memory, so a copy may need as much memory as the database had.
 
-    def _new_copy(self, beginning: Beginning) -> Copy:
+    def _new_copy(self, beginning: StartPoint) -> Copy:
         while True:
             try:
                 return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
             except Error as error:
-                if not self._takes_more_after(error):
+                if not self._grow_memory_after(error):
                     raise
 
-    def _takes_more_after(self, error: Error) -> bool:
+    def _grow_memory_after(self, error: Error) -> bool:
         """Raise the next copy's memory limit if that may fix the error, and return whether it was raised."""
         if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
             return False
@@ -167,29 +170,35 @@ class Subscription:
 
     # Rows
 
-    def _all_rows(self, beginning: Beginning) -> Iterator[list[Row]]:
+    def _all_rows(self, beginning: StartPoint) -> Iterator[list[Row]]:
         """Yield the rows of successive feeds. A copy that runs out of memory between transactions is recreated."""
-        anew: Beginning | None = replace(beginning, after=self._feed.start, is_exact=True)
+        restart_at: StartPoint | None = replace(beginning, after=self._feed.start, is_exact=True)
         if not beginning.with_snapshot:
             yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
         while True:
             try:
-                for rows in self._rows_of_feed(with_snapshot=anew is not None and anew.with_snapshot):
+                for rows in self._rows_of_feed(
+                    with_snapshot=restart_at is not None and restart_at.with_snapshot
+                ):
                     position, _, _, table, *_ = rows[-1]
                     after = positions.parse_position(position, self._timeline.name)
-                    anew = Beginning(after, True, False) if table is None else None
+                    restart_at = StartPoint(after, True, False) if table is None else None
                     yield rows
             except UncapturedError as error:
-                self._uncaptured_until, anew = error.position, Beginning(self._position, True, False)
+                self._uncaptured_until, restart_at = error.position, StartPoint(self._position, True, False)
             except Error as error:
-                if anew is None or not isinstance(self._feed, Copy) or not self._takes_more_after(error):
+                if (
+                    restart_at is None
+                    or not isinstance(self._feed, Copy)
+                    or not self._grow_memory_after(error)
+                ):
                     raise
             else:
                 if self._is_over:
                     return
-                anew = Beginning(self._position, True, False)
+                restart_at = StartPoint(self._position, True, False)
             self._feed.close()
-            self._feed = self._open(anew)
+            self._feed = self._open(restart_at)
 
     @property
     def _position(self) -> int:
@@ -205,27 +214,27 @@ class Subscription:
         feed = self._feed
         if with_snapshot:
             yield from self._snapshot()
-        told_at = asked_at = time.monotonic()
+        delivered_at = asked_at = time.monotonic()
         while self._is_over or not self._needs_no_copy():
             decoded = feed.decode(self._until)
             if decoded is not None:
                 end = self._end_at(decoded)
                 for rows in self._transactions(decoded, len(decoded.changes) - (end is not None)):
                     yield rows
-                    told_at = time.monotonic()
+                    delivered_at = time.monotonic()
                 if end is not None:
                     raise end
             is_over = decoded is None and self._is_over
-            if is_over or time.monotonic() >= told_at + PROGRESS_S:
+            if is_over or time.monotonic() >= delivered_at + PROGRESS_S:
                 yield [self._mark(RowKind.PROGRESS, self._head(self._position, feed.time_us))]
-                told_at = time.monotonic()
+                delivered_at = time.monotonic()
             if is_over:
                 return
             if isinstance(feed, Copy) and time.monotonic() >= asked_at + _ASK_S:
                 self._ask_capture()
                 asked_at = time.monotonic()
             if decoded is None:
-                self._woken.wait(LOOK_S)
+                self._woken.wait(POLL_S)
                 interruption.check()
                 check_timeline(self._subscriber.gateway, self._timeline)
             self._check()
@@ -254,7 +263,7 @@ class Subscription:
 
     def _fetched(self, queries: Sequence[str]) -> Iterator[list[Row]]:
         connection = self._feed.connection
-        duck.execute(connection, net_changes.side_by_side(self._tables, queries, self._types))
+        duck.execute(connection, net_changes.combined_query(self._tables, queries, self._types))
         return iter(lambda: duck.guarded(lambda: connection.fetchmany(BATCH_ROWS)), [])
 
     def _head_of(self, change: Change) -> Row:
@@ -262,7 +271,7 @@ class Subscription:
         return self._head(change.position, change.time_us, transaction)
 
     def _head(self, position: int, time_us: int, transaction: str = "") -> Row:
-        return self._text(position), moment(time_us), transaction or None
+        return self._text(position), to_datetime(time_us), transaction or None
 
     def _row(self, head: Row, fetched: Row) -> Row:
         return (*head, self._names[fetched[1]], *fetched[2:])
@@ -294,7 +303,7 @@ class Subscription:
             self._text(position),
         )
         if table.key in catalog.grouped and not self._is_time:
-            return over_groups(table.key)
+            return became_distributed(table.key)
         now = catalog.listed_table(*table.key)
         if now is None:
             problem = f"table {name} was dropped or renamed"
@@ -306,7 +315,7 @@ class Subscription:
         return ProgrammingError(
             problem,
             sqlstate="42P01" if now is None else "42P16",
-            detail=f"{GOES_ON}'{text}'. All earlier changes were delivered, but not {skipped}.",
+            detail=f"{RESUME_DETAIL_PREFIX}'{text}'. All earlier changes were delivered, but not {skipped}.",
             hint=f"Resume with SUBSCRIBE TO … FROM '{text}'. Add WITH SNAPSHOT if you need those rows.",
         )
 

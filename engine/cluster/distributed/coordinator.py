@@ -11,8 +11,8 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ...commands.ddl import ddl
-from ...commands.ddl.drawn_columns import drawn_column
-from ...commands.ddl.user_types import written_out
+from ...commands.ddl.column_backfill import backfill_steps
+from ...commands.ddl.user_types import inline_user_types
 from ...commands.files.input_files import reading_files
 from ...commands.transactions import own_transaction
 from ...commands.utility import database_maintenance
@@ -21,8 +21,8 @@ from ...executor.admission import admit
 from ...executor.context import Context
 from ...executor.layout_changes import MovedError
 from ...executor.queries.row_numbers import with_rowids
-from ...executor.remote.failover_wait import refusal
-from ...executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
+from ...executor.remote.failover_wait import no_primary_error
+from ...executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable, sessions_of
 from ...executor.remote.session import unknown_outcome
 from ...executor.remote.stale_plans import MovedPlanError, OutdatedPlanError
 from ...executor.used_tables import lock_used
@@ -31,18 +31,18 @@ from ...parser.classify import StatementKind
 from ...parser.isolation import Isolation
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...tasks import complete
 from ...types import Parameters
 from ..forwarding.destination import DEFINITIONS
-from .connections.fan_out import at_once
+from .connections.fan_out import run_in_parallel
 from .connections.metadata_group import is_primary
 from .ddl import schema_changes
 from .ddl.fence import fenced, fenced_tables
 from .ddl.group_ddl import DistributedDdl, affected_tables
 from .explain import explain
 from .footprint import Footprint, footprint_of
-from .names.named_tables import EXPLAINS, named
+from .names.named_tables import EXPLAINS, distributed_tables_of
 from .queries import query_execution
 from .queries.query_sinks import run_fed
 from .queries.remote_rows import localized, run_listing
@@ -86,27 +86,27 @@ def _maintain_groups(context: Context, verb: str) -> None:
         try:
             sessions.execute(group, verb, is_harmless=True).close()
         except Error as error:
-            if not is_loss(error) or group in sessions.begun:
+            if not is_node_unavailable(error) or group in sessions.begun:
                 raise
             message = f'skipped the {verb.lower()} of replication group "{group}", which is unreachable'
             context.notices.append(Notice(message, "01000", detail=error.message, severity="WARNING"))
 
-    at_once(maintain, groups_of(context))
+    run_in_parallel(maintain, groups_of(context))
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
-    found = named(context, statement)
+    found = distributed_tables_of(context, statement)
     if not found:
         return None
     context.connections.transactions.check_usable()
     admit(context, statement)
-    statement = statement.in_words(written_out(context.gateway, statement.text))
+    statement = statement.with_text(inline_user_types(context.gateway, statement.text))
     transactions = context.connections.transactions
-    if locks_tables_here(context) and not transactions.open().isolation.sees_anew:
+    if locks_tables_here(context) and not transactions.open().isolation.has_statement_snapshots:
         lock_used(context, statement, reads=True)
         if context.gateway.catalog.version != transactions.definitions.admitted_version:
             raise MovedError  # The statement may name other tables by now.
-    found, sessions = schema_changes.settled(context, found), sessions_of(context)
+    found, sessions = schema_changes.wait_until_applied(context, found), sessions_of(context)
     sessions.planned.add(found)
     if statement.kind is StatementKind.CHECKPOINT:
         groups = sorted(set(found[0].groups))
@@ -117,15 +117,15 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
         return Result((), statement.verb)
     if statement.kind in (StatementKind.COPY_TO, StatementKind.CREATE_TABLE):
         return run_fed(context, statement, parameters)
-    with guarded(context, sessions, statement, writes=False):
+    with handling_group_errors(context, sessions, statement, writes=False):
         if statement.kind in EXPLAINS:
             return explain(context, sessions, found, statement, parameters)
         if (listed := run_listing(context, statement.text, parameters)) is not None:
             return listed
         if statement.kind is not StatementKind.QUERY:
             with localized(context, statement, parameters, None) as text:
-                return run_here(statement.in_words(text), parameters_in(text, parameters))
-        statement = statement.in_words(with_rowids(context, statement.text))
+                return run_here(statement.with_text(text), parameters_in(text, parameters))
+        statement = statement.with_text(with_rowids(context, statement.text))
         if not statement.names_files:
             return query_execution.run_query(context, sessions, found, statement.text, parameters)
         with reading_files(context, statement, parameters) as (readable, given):
@@ -141,14 +141,14 @@ def _write(
     if is_fed(context, statement, footprint):
         return run_fed(context, statement, parameters)
     if not can_coordinate(context, statement, footprint):  # The primary or the schema has just changed.
-        raise refusal("this write to a distributed table must run on the primary")
+        raise no_primary_error("this write to a distributed table must run on the primary")
     if transactions.current is None and _needs_block(context, statement, footprint):
         return _run_in_block(context, statement, parameters)
     # Finishing a schema change takes the lock.
-    found = schema_changes.settled(context, list(footprint.distributed))
+    found = schema_changes.wait_until_applied(context, list(footprint.distributed))
     if locks_tables_here(context):
         lock_used(context, statement)  # DDL waits for the transaction, as on one server.
-        found = schema_changes.settled(context, found)
+        found = schema_changes.wait_until_applied(context, found)
     if context.gateway.catalog.version != transactions.definitions.admitted_version:
         raise MovedError  # The footprint may have changed in the meantime.
     sessions.planned.add(found, writes=True)
@@ -156,7 +156,7 @@ def _write(
     transactions.is_remote = footprint.locks_remote and not (footprint.locks_local or footprint.has_steps)
     try:
         with (
-            guarded(context, sessions, statement, writes=True),
+            handling_group_errors(context, sessions, statement, writes=True),
             transactions.changing(statement.text) as transaction,
         ):
             result = run_here(statement, parameters)
@@ -201,7 +201,7 @@ def _run_in_block(context: Context, statement: Statement, parameters: Parameters
 
 
 @contextmanager
-def guarded(
+def handling_group_errors(
     context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
 ) -> Iterator[None]:
     """Clean up in the groups after an error, and translate the error. MovedError requests a retry."""
@@ -209,34 +209,34 @@ def guarded(
     try:
         yield
     except BaseException as error:
-        if _can_begin_anew(context, sessions, statement, error):
+        if _can_retry(context, sessions, statement, error):
             raise MovedError from None
-        if not transactions.can_go_back(error):
+        if not transactions.can_roll_back_to_savepoint(error):
             sessions.roll_back()  # The local transaction can only be rolled back now, too.
         if isinstance(error, Error) and error.sqlstate == "08006":
-            raise _after_loss(error, may_have_committed=writes and transactions.explicit is None) from None
+            raise _connection_loss_error(
+                error, may_have_committed=writes and transactions.explicit is None
+            ) from None
         if (
             isinstance(error, OutdatedPlanError)
             and transactions.current is None
-            and HANDED_IN not in statement.text
+            and INPUT_ROWS not in statement.text
         ):
             sessions.planned.forget()
             raise MovedError from None
         raise
 
 
-def _can_begin_anew(
-    context: Context, sessions: GroupSessions, statement: Statement, error: BaseException
-) -> bool:
+def _can_retry(context: Context, sessions: GroupSessions, statement: Statement, error: BaseException) -> bool:
     """Return whether a statement can be retried because its tables have moved, and if so, clean up after it."""
     # A group refuses a table that DDL has changed since the snapshot, which may be that of this statement alone.
     is_redefined = isinstance(error, Error) and error.reason_code is Reason.CONCURRENT_DDL
     if not isinstance(error, MovedError | MovedPlanError) and (not is_redefined or sessions.holds_snapshot):
         return False
     transaction = context.connections.transactions.current
-    has_taken_rows = not isinstance(error, MovedError) and HANDED_IN in statement.text
+    has_taken_rows = not isinstance(error, MovedError) and INPUT_ROWS in statement.text
     is_untouched = transaction is None or (
-        transaction.isolation.sees_anew and not sessions.planned.has_changed_rows
+        transaction.isolation.has_statement_snapshots and not sessions.planned.has_changed_rows
     )
     if has_taken_rows or not is_untouched:
         if isinstance(error, MovedError):
@@ -249,7 +249,7 @@ def _can_begin_anew(
     return True
 
 
-def _after_loss(error: Error, *, may_have_committed: bool) -> Error:
+def _connection_loss_error(error: Error, *, may_have_committed: bool) -> Error:
     """Return the client's error for a lost connection to a group. The client's own connection is intact."""
     if may_have_committed:
         return unknown_outcome(error, "40003")
@@ -268,7 +268,7 @@ def _run_ddl(
         return None
     context.connections.transactions.check_usable()
     sessions_of(context).planned.forget()
-    steps = drawn_column(context, statement) if statement.kind is StatementKind.ALTER else None
+    steps = backfill_steps(context, statement) if statement.kind is StatementKind.ALTER else None
     if context.connections.transactions.explicit is None and (
         ruled or steps or schema_changes.needs_transaction(found[0].table, statement.text)
     ):

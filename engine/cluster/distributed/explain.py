@@ -12,7 +12,14 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...commands.explain import check_binds, discard_rows, group_routes, keyed_plan, routes_result, told
+from ...commands.explain import (
+    check_binds,
+    discard_rows,
+    explain_result,
+    group_routes,
+    keyed_plan,
+    routes_result,
+)
 from ...executor.context import Context
 from ...executor.queries.row_numbers import with_rowids
 from ...executor.queries.scan_counts import counting_scans, scans_of
@@ -24,27 +31,27 @@ from ...monitoring.recorder import recording
 from ...parser.classify import StatementKind
 from ...parser.clauses import parse_create_table
 from ...parser.explain import AS_SQL, ExplainParts
-from ...parser.locking import without_row_locks
+from ...parser.locks import without_row_locks
 from ...parser.statement import Statement
 from ...planner.costs import Costs
-from ...planner.explain import Values, values_of
+from ...planner.explain import Values, plan_values
 from ...planner.explain import explain as lines_of
 from ...planner.plan import Fragment
 from ...planner.tier import Tier
 from ...types import Parameters, Row
-from .queries.planning import GroupPlan, plan_over
+from .queries.group_plans import GroupPlan, plan_distributed
 from .queries.query_execution import run_plan, with_pivot_values
-from .transactions.consistent_snapshots import has_entered
+from .transactions.consistent_snapshots import enlist_if_needed
 
 if TYPE_CHECKING:
-    from ...catalog.model import GroupedTable
+    from ...catalog.model import DistributedTable
     from ...executor.remote.group_sessions import GroupSessions
 
 
 def explain(
     context: Context,
     sessions: GroupSessions,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     statement: Statement,
     parameters: Parameters,
 ) -> Result | None:
@@ -67,7 +74,7 @@ def explain(
 def _explain_query(
     context: Context,
     sessions: GroupSessions,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     body: str,
     parameters: Parameters,
     parts: ExplainParts,
@@ -75,7 +82,7 @@ def _explain_query(
     body = with_pivot_values(context, with_rowids(context, body))
     check_binds(context, body, parts.body_start, parameters)
     start = time.perf_counter()
-    found = plan_over(context, sessions, tables, body, parameters, is_explained=True)
+    found = plan_distributed(context, sessions, tables, body, parameters, is_explained=True)
     plan = found.plan
     if parts.format == AS_SQL:
         return keyed_plan("sql", plan.merge_sql(_inlined) or body)
@@ -97,9 +104,9 @@ def _explain_query(
     read = sorted(found.groups_read())
     if read:
         lines.insert(2, f"  groups: {', '.join(read)}")
-    values = values_of(plan, body, name_of, costs)
+    values = plan_values(plan, body, name_of, costs)
     add_scans(scans, lines, values)
-    return told(lines, values, parts)
+    return explain_result(lines, values, parts)
 
 
 def _analyze(
@@ -108,7 +115,7 @@ def _analyze(
     """Run a query and discard its rows. Returns their number, and its `scan_values`."""
     plan = found.plan
     # A group's own EXPLAIN ANALYZE reads the latest commit, which is not what every transaction sees.
-    if plan.tier is Tier.ROUTE and not has_entered(context, sessions, ()):
+    if plan.tier is Tier.ROUTE and not enlist_if_needed(context, sessions, ()):
         sql = f"EXPLAIN (ANALYZE, FORMAT json) {body}"
         ((text,),) = run_plan(context, sessions, found, sql, parameters).fetchall()
         report = json.loads(text)
@@ -126,14 +133,14 @@ def _inlined(fragment: Fragment) -> str:
 def _explain_route(
     context: Context,
     sessions: GroupSessions,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     inner: Statement,
     start: int,
     parameters: Parameters,
 ) -> Result:
     body = with_pivot_values(context, inner.text)
     check_binds(context, body, start, parameters)
-    routes = plan_over(context, sessions, tables, body, parameters).plan.routes
+    routes = plan_distributed(context, sessions, tables, body, parameters).plan.routes
     rows: list[Row] = []
     for route in routes:
         if route.table.key in context.gateway.catalog.grouped:

@@ -16,11 +16,11 @@ from ...lazy import dataclass
 from ...parser.classify import DML, StatementKind
 from ...parser.names import folded
 from ...parser.statement import Statement
-from .names.named_tables import EXPLAINS, named
-from .transactions.local_tables import tables_at_home
+from .names.named_tables import EXPLAINS, distributed_tables_of
+from .transactions.local_tables import local_tables_in
 
 if TYPE_CHECKING:
-    from ...catalog.model import GroupedTable, Table
+    from ...catalog.model import DistributedTable, Table
     from ...executor.context import Context
 
 
@@ -33,7 +33,7 @@ class Footprint:
     run before, as a single statement for one group.
     """
 
-    distributed: Sequence[GroupedTable]
+    distributed: Sequence[DistributedTable]
     locks_local: bool = False
     locks_remote: bool = False
     has_steps: bool = False
@@ -54,7 +54,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
     within = nested_writes(statement)
     if not within and kind not in (*DML, StatementKind.LOCK, StatementKind.ROW_LOCKS):
         return None
-    found = {one.table.key: one for one in named(context, statement)}
+    found = {one.table.key: one for one in distributed_tables_of(context, statement)}
     locked, steps = set[Key](), bool(within)
     for table in _tables(context, targets_of(statement)):
         locked.add(table.key)
@@ -63,7 +63,7 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
             locked |= {key for key in reach.uses.keys if catalog.listed_table(*key)}
             steps |= reach.has_steps
     if kind is StatementKind.ROW_LOCKS:
-        locked.update(found, (table.key for table in tables_at_home(context, text)))
+        locked.update(found, (table.key for table in local_tables_in(context, text)))
     remote = {key: catalog.grouped[key] for key in sorted(locked) if key in catalog.grouped}
     steps = steps or (bool(remote) and kind in DML and has_steps(context, statement))
     return Footprint(list((found | remote).values()), len(locked) > len(remote), bool(remote), steps)

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, SerializationError
 from ...executor.remote.group_sessions import sessions_of
-from ...gateway.constraints.checks import whole_checks
+from ...gateway.constraints.checks import full_table_checks
 from ...gateway.constraints.finder import Finder
 from ...gateway.participants.requests import decoded, encoded
 from ...gateway.results.result import Result
@@ -38,7 +38,12 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
     begin_at_primary(context, cluster, transaction)
     sessions = sessions_of(context)
     deferred = transactions.drop_deferred()
-    state = sorted(sessions.changed), sorted(sessions.still), sorted(transaction.left_out or ()), deferred
+    state = (
+        sorted(sessions.changed),
+        sorted(sessions.snapshot_groups),
+        sorted(transaction.left_out or ()),
+        deferred,
+    )
     is_held, sessions.snapshot_of = sessions.holds_snapshot, None
     try:
         with sessions.releasing() as secrets:
@@ -62,10 +67,10 @@ def take_over(context: Context, request: bytes) -> Result:
     for group, secret in secrets:
         sessions.adopt(group, secret)
     sessions.changed.update(changed)
-    sessions.still.update(still)
+    sessions.snapshot_groups.update(still)
     sessions.snapshot_of = transaction if is_held else None
     if left_out:
         transaction.left_out = frozenset(left_out)
     attach(context)
-    transactions.add_deferred(whole_checks(Finder(context.gateway, context.connections), deferred))
+    transactions.add_deferred(full_table_checks(Finder(context.gateway, context.connections), deferred))
     return Result((), "HANDOVER")

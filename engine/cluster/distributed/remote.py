@@ -15,16 +15,16 @@ from contextlib import closing, contextmanager
 from dataclasses import astuple
 from typing import TYPE_CHECKING, Any
 
-from ...commands.ddl.user_types import written_out
+from ...commands.ddl.user_types import inline_user_types
 from ...executor.remote.group_sessions import GroupSessions, sessions_of
-from ...gateway.composed import Composed, at_position, in_statement
-from ...gateway.connections.carrying import BATCH_ROWS, make_like
-from ...gateway.connections.transport import arrived, leaving
-from ...gateway.participants.instants import with_values
+from ...gateway.composed import ComposedSql, at_position, in_statement
+from ...gateway.connections.row_transfer import BATCH_ROWS, make_like
+from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.participants.interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write
 from ...gateway.participants.markers import NUMBERED
 from ...gateway.participants.placed_rows import placement_sql
 from ...gateway.participants.requests import decoded, encoded
+from ...gateway.participants.time_literals import with_time_literals
 from ...gateway.results.lossless import lossless
 from ...gateway.results.query_start import exactly
 from ...gateway.results.result import Result
@@ -36,9 +36,9 @@ from ...node_requests import Call, Execute, Hint
 from ...parser.parameters import parameters_in
 from ...planner.row_numbers import group_and_rowid
 from ...storage import duck
-from ...storage.arriving import arriving
-from ...storage.returning import Kept, run_returning
-from ...storage.rows import HANDED_IN, ROWS_NAME
+from ...storage.input_stream import registered_stream
+from ...storage.returning import ReturnedArrow, run_returning
+from ...storage.rows import INPUT_ROWS, ROWS_NAME
 from ...tasks import complete
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row, quote_identifier
@@ -56,7 +56,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...parser.statement import Statement
     from ...transactions.key_locks import ValueLock
-    from ...transactions.waiting import IfTaken
+    from ...transactions.lock_manager import WaitPolicy
 
 
 class RoundRobin:
@@ -106,7 +106,7 @@ class RemoteParticipant:
             else:
                 self._call(group, "lock", table, None, False, "wait")
 
-    def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+    def lock(self, rows: LockedRows, *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
         for group, keys in _keys_by_group(rows):
             if not self._call(group, "lock", rows.table, keys, shared, wait):
                 return False
@@ -117,7 +117,7 @@ class RemoteParticipant:
         for group, keys in _keys_by_group(rows):
             self._call(group, "unlock", rows.table, keys, shared)
 
-    def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
+    def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
         for group in sorted(table.groups):
             self._call(group, "lock_table", table, int(mode), wait)
             self._sessions.changed.add(group)
@@ -140,7 +140,7 @@ class RemoteParticipant:
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
-        connections, text = self._context.connections, Composed(((sql, 0),))
+        connections, text = self._context.connections, ComposedSql(((sql, 0),))
         is_narrowed = any(one.is_narrowed for one in self._targets)
         if is_narrowed:
             self._lock_targets()
@@ -148,7 +148,7 @@ class RemoteParticipant:
             shards = [shard for shard in shards if table.placements[shard] in places] or shards[:1]
         is_one = len(shards) == 1 and len(_copies(table, 0)) == 1
         if not is_one:
-            text = with_values(connections.gateway, sql)
+            text = with_time_literals(connections.gateway, sql)
         transactions = connections.transactions
         is_all = (
             is_one and len(self._targets) < 2 and not self._sessions.begun and transactions.keys.work is None
@@ -175,7 +175,7 @@ class RemoteParticipant:
         for group in groups:
             self._enter(group)
         if query is not None:
-            rows = f"SELECT {leaving(write.columns)} FROM ({query})"
+            rows = f"SELECT {encoding_list(write.columns)} FROM ({query})"
             batches = duck.arrow_stream(self._context.connections.gateway, rows, None, BATCH_ROWS)
             loads.send_ahead(self._sessions, groups, batches)
         request = self._write_request(write, shard, has_rows=query is not None)
@@ -224,7 +224,7 @@ class RemoteParticipant:
         return [group for group in locked if group in table.groups] or table.groups
 
     def _write_request(self, write: Write, shard: int, *, has_rows: bool) -> Execute:
-        rows = f"(SELECT {arrived(write.columns, {})} FROM {quote_identifier(HANDED_IN)})"
+        rows = f"(SELECT {decoding_list(write.columns, {})} FROM {quote_identifier(INPUT_ROWS)})"
         sql = f"{write.sql(shard, rows if has_rows else write.no_rows)}\n{write.returning}"
         # From this text the group could only lock the whole table.
         is_locked = bool(write.table.shard_key) and any(one.keys is not None for one in self._targets)
@@ -232,7 +232,7 @@ class RemoteParticipant:
 
     def _request(self, sql: str, parameters: Parameters, *, is_locked: bool) -> Execute:
         hints = Hint.ROWS_LOCKED if is_locked else Hint.NONE
-        return Execute(written_out(self._context.gateway, sql), parameters, hints)
+        return Execute(inline_user_types(self._context.gateway, sql), parameters, hints)
 
     def _run(self, group: str, request: Execute, *, returning: bool) -> Result:
         """Run DML in a group. Its rows come back as those of a local shard would."""
@@ -243,14 +243,16 @@ class RemoteParticipant:
             if wants is None or not result.comes_as_arrow:
                 rows = result.fetchall() if returning else []
             elif wants is lossless:  # Its casts must come before Arrow, so the group has made them.
-                rows = Kept(result.fetch_arrow_table()).rows(has_mark=result.columns[-1].type == "UBIGINT")
+                rows = ReturnedArrow(result.fetch_arrow_table()).rows(
+                    has_mark=result.columns[-1].type == "UBIGINT"
+                )
             else:
                 columns = [Column(f"c{at}", one.type) for at, one in enumerate(result.columns)]
                 table = result.fetch_arrow_table().rename_columns([one.name for one in columns])
                 casts = ", ".join(
                     one.name if has_states([one]) else f"CAST({one.name} AS {one.type})" for one in columns
                 )
-                with arriving(connections.gateway, ROWS_NAME, table.schema, table.to_batches()):
+                with registered_stream(connections.gateway, ROWS_NAME, table.schema, table.to_batches()):
                     _, rows = run_returning(
                         connections.gateway, f"SELECT {casts} FROM {ROWS_NAME}", None, wants
                     )
@@ -273,11 +275,11 @@ class RemoteParticipant:
         return f"SELECT {numbers}, {columns} FROM {numbered_view(table)}"
 
     @contextmanager
-    def reading(self, query: Composed, parameters: Parameters, names: str) -> Iterator[Composed]:
+    def reading(self, query: ComposedSql, parameters: Parameters, names: str) -> Iterator[ComposedSql]:
         del names
         self._lock_targets()
         with at_position(None), remote_rows.fetched(self._context, query.sql, parameters) as rows:
-            yield Composed(((rows, None),))
+            yield ComposedSql(((rows, None),))
 
     def query(self, sql: str, parameters: Parameters) -> Result | None:
         context = self._context
@@ -294,7 +296,7 @@ class RemoteParticipant:
             return
         self._lock_targets()
         with remote_rows.localized(self._context, statement, parameters, target) as text:
-            yield statement.in_words(text), parameters_in(text, parameters)
+            yield statement.with_text(text), parameters_in(text, parameters)
 
     def turn(self, table: Table) -> int:
         del table
@@ -334,7 +336,7 @@ class RemoteParticipant:
         make_like(connection, name, f"SELECT {next(iter(scans.values())).select} FROM {empty_table(table)}")
         for shard, scan in scans.items():
             for batch in self.stream(table, shard, scan):
-                with arriving(connection, ROWS_NAME, batch.schema, [batch]):
+                with registered_stream(connection, ROWS_NAME, batch.schema, [batch]):
                     duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
         return name
 

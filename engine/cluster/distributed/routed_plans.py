@@ -11,8 +11,8 @@ from contextlib import closing
 from functools import partial
 from typing import Any
 
-from ...catalog.model import Catalog, GroupedTable
-from ...commands.ddl.user_types import written_out
+from ...catalog.model import Catalog, DistributedTable
+from ...commands.ddl.user_types import inline_user_types
 from ...errors import Error
 from ...executor import derived_tables
 from ...executor.admission import is_scan
@@ -30,9 +30,9 @@ from ...planner.tier import Tier
 from ...tasks import BLOCKING, Task
 from ...transactions.transaction import State
 from ...types import Column
-from .coordinator import guarded, locks_tables_here
-from .names.named_tables import named
-from .queries.planning import known_keys
+from .coordinator import handling_group_errors, locks_tables_here
+from .names.named_tables import distributed_tables_of
+from .queries.group_plans import known_keys
 from .remote import RemoteParticipant
 
 Routed = Callable[[list[Any]], Task[Result | None]]
@@ -45,8 +45,8 @@ def routed_plan(
     gateway, sql = context.gateway, statement.text
     if context.client.node or is_scan(context, statement) or gateway.sequences.may_draw(sql):
         return None
-    tables = named(context, statement)
-    if len(tables) != 1 or tables[0].change is not None or written_out(gateway, sql) != sql:
+    tables = distributed_tables_of(context, statement)
+    if len(tables) != 1 or tables[0].change is not None or inline_user_types(gateway, sql) != sql:
         return None
     if statement.kind is StatementKind.QUERY:
         keys = known_keys(context, gateway.placed.tables[tables[0].table.key], sql)
@@ -72,15 +72,15 @@ def _is_plain(context: Context, sessions: GroupSessions) -> bool:
         context.plans_are_shared
         and transaction.state is State.ACTIVE
         and transaction.failure is None
-        and transaction.isolation.sees_anew
-        and not (own.savepoints or sessions.still or sessions.own_settings or own.snapshots.is_held)
+        and transaction.isolation.has_statement_snapshots
+        and not (own.savepoints or sessions.snapshot_groups or sessions.own_settings or own.snapshots.is_held)
     )
 
 
 def _read(
     context: Context,
     catalog: Catalog,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     statement: Statement,
     keys: PinnedRows,
     literals: Sequence[str],
@@ -102,7 +102,7 @@ def _read(
             rows = result.fetchall()
     except Error:
         yield BLOCKING
-        with guarded(context, sessions, statement, writes=False):
+        with handling_group_errors(context, sessions, statement, writes=False):
             raise
     if result.columns != columns or context.gateway.catalog is not catalog:
         return None
@@ -112,7 +112,7 @@ def _read(
 def _write(
     context: Context,
     catalog: Catalog,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     statement: Statement,
     shape: WriteShape,
     literals: Sequence[str],
@@ -123,7 +123,7 @@ def _write(
     is_read_only = own.default_read_only if transaction is None else transaction.read_only
     if is_read_only or not _is_plain(context, sessions) or derived_tables.is_guarded(context, table):
         return None
-    if (known := shape.known(parameters, literals)) is None or (transaction is None and own.shared.lulls):
+    if (known := shape.known(parameters, literals)) is None or (transaction is None and own.shared.quiescer):
         return None
     if locks_tables_here(context) and not own.try_lock_tables(
         reach_of(context.gateway, table.key).uses, lambda: context.gateway.catalog is catalog
@@ -142,7 +142,7 @@ def _write(
         return result
     except Error:
         yield BLOCKING
-        with guarded(context, sessions, statement, writes=True):
+        with handling_group_errors(context, sessions, statement, writes=True):
             raise
 
 

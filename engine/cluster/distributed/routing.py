@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...executor.dml.drawn_values import LONGEST_TEXT, drawing_keys, left_to_sequences
+from ...executor.dml.generated_keys import LONGEST_TEXT, left_to_sequences, serial_key_rows
 from ...gateway.columns import described_columns
 from ...parser.classify import DML, StatementKind
 from ...parser.clauses import parse_create_table
@@ -20,7 +20,7 @@ from .ddl.fence import fenced_tables
 from .ddl.group_ddl import affected_tables
 from .ddl.placement import groups_for
 from .footprint import Footprint, footprint_of
-from .names.named_tables import EXPLAINS, find, named
+from .names.named_tables import EXPLAINS, distributed_tables_of, find
 from .remote import attach
 from .transactions import transaction_control
 
@@ -35,7 +35,7 @@ _READS = EXPLAINS | {
 }
 
 
-def is_for_groups(context: Context, statement: Statement) -> bool:
+def is_coordinated_here(context: Context, statement: Statement) -> bool:
     """Return whether this node coordinates a statement, even if it is not the primary. Raises errors.Error."""
     if statement.kind is StatementKind.TRANSACTION:
         return transaction_control.is_about_groups(context, statement)
@@ -44,7 +44,7 @@ def is_for_groups(context: Context, statement: Statement) -> bool:
     attach(context)
     footprint = footprint_of(context, statement)
     if footprint is None:
-        is_read = statement.kind in _READS and bool(named(context, statement))
+        is_read = statement.kind in _READS and bool(distributed_tables_of(context, statement))
         return is_read and (is_primary(context) or not _draws(context, statement))
     return bool(footprint.distributed) and (
         can_coordinate(context, statement, footprint) or is_fed(context, statement, footprint)
@@ -85,16 +85,17 @@ def _draws(context: Context, statement: Statement) -> bool:
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
-    """Return whether a statement that is not `is_for_groups` will use groups on the primary. Raises errors.Error."""
+    """Return whether a statement that is not `is_coordinated_here` will use groups on the primary. Raises
+    errors.Error."""
     if is_primary(context) or context.client.node or _is_at_primary(context):
         return False
     if (footprint := footprint_of(context, statement)) is not None:
         return bool(footprint.distributed)
-    is_read = statement.kind in DEFINITIONS | _READS and bool(named(context, statement))
-    return is_read or defines_over_groups(context, statement)
+    is_read = statement.kind in DEFINITIONS | _READS and bool(distributed_tables_of(context, statement))
+    return is_read or is_distributed_ddl(context, statement)
 
 
-def defines_over_groups(context: Context, statement: Statement) -> bool:
+def is_distributed_ddl(context: Context, statement: Statement) -> bool:
     """Return whether a statement is DDL that runs in groups. Raises errors.Error."""
     if statement.kind is StatementKind.CREATE_TABLE:
         made = parse_create_table(as_duckdb(statement.numbered.text)[0])
@@ -114,7 +115,7 @@ def _is_at_primary(context: Context) -> bool:
 
 
 def _uses_sequence(context: Context, statement: Statement) -> bool:
-    """Return whether a write draws from or restarts a sequence, other than by `executor/dml/drawn_values.py`."""
+    """Return whether a write draws from or restarts a sequence, other than by `executor/dml/generated_keys.py`."""
     if statement.kind in EXPLAINS:
         statement = statement.explained
     text, kind, draws = statement.text, statement.kind, context.names.may_draw
@@ -129,7 +130,7 @@ def _uses_sequence(context: Context, statement: Statement) -> bool:
     if kind is StatementKind.COPY_FROM and (copied := statement.copy_from) is not None:
         listed = copied.columns
     elif kind is StatementKind.INSERT and (parts := statement.insert) is not None:
-        rows = drawing_keys(context, parts) if len(text) <= LONGEST_TEXT else None
+        rows = serial_key_rows(context, parts) if len(text) <= LONGEST_TEXT else None
         if rows is None:
             listed = () if parts.by_name else parts.columns
         else:

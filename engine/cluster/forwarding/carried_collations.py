@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 from ...commands.ddl.shape import shape_of
-from ...gateway.connections.reach import sayer
-from ...gateway.setting_macros import reading_own
+from ...gateway.connections.referenced_names import name_matcher
+from ...gateway.setting_macros import rewrite_current_setting
 from ...parser.clauses import parse_create_table
 from ...types import Parameters, quote_identifier
 
@@ -19,13 +19,13 @@ def collations_of(context: Context, query: str, parameters: Parameters) -> dict[
     """Return the collations of a query's columns by name, without running it. Raises errors.Error."""
     if not _may_have_any(context, query):
         return {}
-    made = parse_create_table(f"CREATE TABLE result AS {reading_own(query)}")
+    made = parse_create_table(f"CREATE TABLE result AS {rewrite_current_setting(query)}")
     return dict(shape_of(context.connections, made, parameters).collations)
 
 
 def _may_have_any(context: Context, query: str) -> bool:
     catalog = context.gateway.catalog
-    says = sayer(query, catalog)
+    says = name_matcher(query, catalog)
     return (
         says("collate")
         or context.gateway.has_foreign_functions  # An attached database may have collations.

@@ -21,7 +21,7 @@ from ...lazy import dataclass
 from ...parser.lexer import significant
 from ...parser.names import folded
 from ...storage import duck
-from ...storage.rows import HANDED_IN, arrow_carries, compact
+from ...storage.rows import INPUT_ROWS, arrow_carries, compact
 from ...types import Parameters, quote_identifier
 from .carried_collations import collations_of
 
@@ -53,17 +53,17 @@ class Source:
 
 def sources_of(context: Context, sql: str) -> list[Source]:
     """Return the session-local tables that `sql` may read. Raises NotSupportedError for a temporary view."""
-    if not context.temporaries and HANDED_IN not in sql:
+    if not context.temporaries and INPUT_ROWS not in sql:
         return []
-    own = context.temporaries | {HANDED_IN}
+    own = context.temporaries | {INPUT_ROWS}
     found = own.intersection(folded(lexeme.identifier) for lexeme in significant(sql))
     # HANDED_IN goes last, because the rows of temporary tables pass through that name.
-    names = sorted(found, key=lambda name: (name == HANDED_IN, name))
+    names = sorted(found, key=lambda name: (name == INPUT_ROWS, name))
     return [_source(context, name) for name in names]
 
 
 @contextmanager
-def carried(context: Context, cluster: Cluster, sources: list[Source]) -> Iterator[None]:
+def shipped_to_primary(context: Context, cluster: Cluster, sources: list[Source]) -> Iterator[None]:
     """Make the rows of `sources` available on the primary inside the block. Raises errors.Error."""
     execute = partial(context.at_primary.execute, context, cluster, is_harmless=True)
     if left := context.at_primary.left:
@@ -80,7 +80,7 @@ def carried(context: Context, cluster: Cluster, sources: list[Source]) -> Iterat
 
 def _source(context: Context, name: str) -> Source:
     table = quote_identifier(name)
-    if name == HANDED_IN:
+    if name == INPUT_ROWS:
         return Source(name, f"FROM {table}")
     found = duck.rows(
         context.connections.gateway,
@@ -110,16 +110,16 @@ def _carry(context: Context, cluster: Cluster, execute: Execute, source: Source)
         batches = duck.arrow_stream(connection, source.query, source.parameters, _BATCH_ROWS)
         pieces = (piece for batch in batches for piece in _pieces(compact(batch)))
         count = at_primary.hand_in(context, cluster, pieces)
-        if count and source.name == HANDED_IN:
+        if count and source.name == INPUT_ROWS:
             return
-    collations = {} if source.name == HANDED_IN else collations_of(context, source.query, None)
+    collations = {} if source.name == INPUT_ROWS else collations_of(context, source.query, None)
     collated = {quote_identifier(name): f" COLLATE {collation}" for name, collation in collations.items()}
     listed = ", ".join(f"{column} {kind}{collated.get(column, '')}" for column, kind in columns)
     at_primary.open(context, cluster)
     at_primary.left.add(source.name)
     execute(f"CREATE OR REPLACE TEMP TABLE {table} ({listed})").close()
     if count:
-        execute(f"INSERT INTO temp.{table} FROM {quote_identifier(HANDED_IN)}").close()
+        execute(f"INSERT INTO temp.{table} FROM {quote_identifier(INPUT_ROWS)}").close()
     elif count is None:
         _insert_texts(connection, execute, source, columns)
 

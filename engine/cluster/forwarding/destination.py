@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from ...admin.system_tables.population import system_tables_in
 from ...commands.ddl.objects import is_elsewhere
 from ...executor.catalog_names import words_of
-from ...executor.dml.changes import has_changes_within
+from ...executor.dml.changes import has_dml_ctes
 from ...executor.dml.temporary import is_about_temporary
 from ...parser.classify import DDL, StatementKind
 from ...parser.literals import selects_literals
@@ -117,9 +117,7 @@ def destination_of(context: Context, statement: Statement) -> Destination:
             return Destination.HERE
         case StatementKind.ADVISORY if statement.advisory is None:
             place = Destination.READ
-        case StatementKind.ROW_LOCKS if statement.row_locks is None and not has_changes_within(
-            context, statement
-        ):
+        case StatementKind.ROW_LOCKS if statement.row_locks is None and not has_dml_ctes(context, statement):
             place = Destination.READ
         case StatementKind.EXPLAIN:
             return _of_explain(context, statement)

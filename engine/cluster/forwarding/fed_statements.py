@@ -1,7 +1,7 @@
 """This module splits a statement that is fed by a query, so that each part can run on the node with its data.
 
 `INSERT … SELECT`, `CREATE TABLE … AS` and `COPY … FROM` a file become a query and a remainder that reads the query's
-rows as the table `storage.rows.HANDED_IN`. A file is therefore read on the client's node, whichever node is the
+rows as the table `storage.rows.INPUT_ROWS`. A file is therefore read on the client's node, whichever node is the
 primary.
 
 `forwarding.py` runs the parts, and `carried_rows.py` sends the rows to the primary.
@@ -20,21 +20,21 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, quote_identifier
 from .carried_collations import collations_of, with_collations
 
 if TYPE_CHECKING:
     from ...executor.context import Context
 
-ALL_ROWS = f"SELECT * FROM {quote_identifier(HANDED_IN)}"
+ALL_ROWS = f"SELECT * FROM {quote_identifier(INPUT_ROWS)}"
 """This query replaces the original one in the remainder of a statement."""
 _OF_THIS_NODE = re.compile(r"read_|parquet_|glob$|sniff_|duckdb_|pragma_")
 """This matches the names of table functions that read files or describe this node."""
 
 
 @dataclass(frozen=True, slots=True)
-class Fed:
+class SplitStatement:
     """This is a statement split into a `query` and a `rest` that reads the query's rows as HANDED_IN."""
 
     query: str
@@ -43,7 +43,7 @@ class Fed:
     rest_parameters: Parameters
 
 
-def take_apart(context: Context, statement: Statement, parameters: Parameters) -> Fed | None:
+def split_off_query(context: Context, statement: Statement, parameters: Parameters) -> SplitStatement | None:
     """Split a statement that consumes the rows of a query, or return None for any other. Raises errors.Error."""
     match statement.kind:
         case StatementKind.INSERT:
@@ -59,10 +59,10 @@ def take_apart(context: Context, statement: Statement, parameters: Parameters) -
     if found is None:
         return None
     query, rest = found
-    return Fed(query, parameters_in(query, parameters), rest, parameters_in(rest, parameters))
+    return SplitStatement(query, parameters_in(query, parameters), rest, parameters_in(rest, parameters))
 
 
-def collated_rest(context: Context, statement: Statement, fed: Fed) -> str:
+def collated_rest(context: Context, statement: Statement, fed: SplitStatement) -> str:
     """Return `fed.rest`, changed so that a new table keeps its collations and declared types. Raises errors.Error."""
     if statement.kind is not StatementKind.CREATE_TABLE:
         return fed.rest

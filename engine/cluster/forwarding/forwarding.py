@@ -18,29 +18,34 @@ from contextlib import suppress
 from functools import partial
 
 from ... import interruption
-from ...access.hashing import with_verifiers
+from ...access.passwords import with_verifiers
 from ...admin.system_tables.population import fill_system_tables
-from ...catalog.uncommitted import changed_over_groups
+from ...catalog.uncommitted import changed_distributed_tables
 from ...commands import locks
 from ...commands.files.input_files import reading_files
 from ...errors import NotSupportedError, OperationalError
 from ...executor import prepared_statements
 from ...executor.context import Context, Handler
-from ...executor.dml.uploaded_rows import handed_in
+from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
-from ...executor.remote.failover_wait import TURN_S, held, is_refusal, refusal
+from ...executor.remote.failover_wait import (
+    ATTEMPT_WAIT_S,
+    is_no_primary_error,
+    no_primary_error,
+    retry_during_failover,
+)
 from ...executor.remote.session import primary_changed
 from ...executor.row_security.enforcement import secure
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ...gateway.services.cluster import Cluster
-from ...gateway.setting_macros import reading_own
+from ...gateway.setting_macros import rewrite_current_setting
 from ...node_requests import Call
 from ...parser.advisory import AdvisoryAction, Scope
-from ...parser.classify import ADMIN_WORDS, BY_NAMES, OF_THE_MOMENT, StatementKind
+from ...parser.classify import ADMIN_WORDS, LIST_ALIASES, LIVE_LISTS, StatementKind
 from ...parser.consistency import Consistency
 from ...parser.isolation import Isolation
-from ...parser.locking import LockResource, UnlockResource
+from ...parser.locks import LockResource, UnlockResource
 from ...parser.statement import Statement
 from ...parser.transaction import (
     Commit,
@@ -54,13 +59,13 @@ from ...parser.transaction import (
     SetConstraints,
     SetTransaction,
 )
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...transactions.transaction import State, Transaction
 from ...types import Parameters
-from .carried_rows import Source, carried, sources_of
+from .carried_rows import Source, shipped_to_primary, sources_of
 from .destination import DEFINITIONS, Destination
-from .fed_statements import collated_rest, reads_only_here, take_apart
-from .replica_lag import can_read_there, placed
+from .fed_statements import collated_rest, reads_only_here, split_off_query
+from .replica_lag import can_read_on_primary, resolve_destination
 
 _WITHOUT_READS = ADMIN_WORDS | {
     *("INSERT", "UPDATE", "DELETE", "COPY", "MERGE", "TRUNCATE", "CREATE", "DROP", "ALTER", "COMMENT"),
@@ -111,21 +116,23 @@ def run(
     attempt = partial(_attempt, context, cluster, statement, parameters, run_here)
     if context.client.node:
         return attempt()  # The forwarding node waits for a primary and retries.
-    if HANDED_IN in statement.written:
+    if INPUT_ROWS in statement.written:
         # The input rows can be read only once, so find the primary first.
-        held(partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster)
+        retry_during_failover(
+            partial(_find_primary, context, cluster), context.at_primary.failover_timeout_s, cluster
+        )
         return attempt()
     try:
         return attempt()
     except OperationalError as error:
-        if not is_refusal(error):
+        if not is_no_primary_error(error):
             raise
-    return held(attempt, ends_at - time.monotonic(), cluster)
+    return retry_during_failover(attempt, ends_at - time.monotonic(), cluster)
 
 
 def begin_at_primary(context: Context, cluster: Cluster, transaction: Transaction) -> None:
     """Begin the session's transaction on the primary, waiting for a primary if necessary. Raises errors.Error."""
-    held(
+    retry_during_failover(
         partial(context.at_primary.begin, context, cluster, transaction),
         context.at_primary.failover_timeout_s,
         cluster,
@@ -148,10 +155,10 @@ def _attempt(
         if cluster.is_primary and context.at_primary.is_idle:
             return _run_on_primary(context, cluster, statement, parameters, run_here)
         if context.client.node:
-            raise refusal("this node is not the primary")
+            raise no_primary_error("this node is not the primary")
         return _run_on_replica(context, cluster, statement, parameters, run_here)
     except OperationalError as error:
-        if transaction is None or not is_refusal(error):
+        if transaction is None or not is_no_primary_error(error):
             raise
         is_as_before = own.explicit is transaction and transaction.state is State.ACTIVE
         if is_as_before and not transaction.has_written:
@@ -162,7 +169,7 @@ def _attempt(
 def _is_read(statement: Statement) -> bool:
     """Return whether a statement must wait for what its consistency level requires."""
     if statement.verb == "SHOW":
-        return BY_NAMES.get(statement.object_kind, statement.object_kind) not in OF_THE_MOMENT
+        return LIST_ALIASES.get(statement.object_kind, statement.object_kind) not in LIVE_LISTS
     return statement.verb not in _WITHOUT_READS
 
 
@@ -170,9 +177,9 @@ def _read_for_other(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
     """Run a read that another node has assigned to this one. Its transactions begin with HOLD SNAPSHOT."""
-    is_alone = context.connections.transactions.explicit is None
-    takes_moment = is_alone or statement.kind is StatementKind.TRANSACTION
-    if takes_moment and _is_read(statement):
+    is_autocommit = context.connections.transactions.explicit is None
+    takes_snapshot = is_autocommit or statement.kind is StatementKind.TRANSACTION
+    if takes_snapshot and _is_read(statement):
         context.reads.wait(cluster)
     return run_here(context, statement, parameters)
 
@@ -180,10 +187,14 @@ def _read_for_other(
 def _run_on_primary(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
-    is_alone = context.connections.transactions.explicit is None
+    is_autocommit = context.connections.transactions.explicit is None
     if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
         context.at_primary.check()
-    if isinstance(context.request, Call) and not is_alone and not cluster.is_primary_still(TURN_S):
+    if (
+        isinstance(context.request, Call)
+        and not is_autocommit
+        and not cluster.is_primary_still(ATTEMPT_WAIT_S)
+    ):
         # A commit with an unknown outcome has released its locks, so a constraint check could miss its rows.
         raise primary_changed()
     if _is_read(statement):
@@ -193,14 +204,19 @@ def _run_on_primary(
     try:
         result = run_here(context, statement, parameters)
     except OperationalError as error:
-        if not is_alone or cluster.is_primary or error.sqlstate not in _UNDONE or not error.outcome_known:
+        if (
+            not is_autocommit
+            or cluster.is_primary
+            or error.sqlstate not in _UNDONE
+            or not error.outcome_known
+        ):
             raise
         # Another node has become the primary, and the statement is retried there.
         interruption.renew()
-        raise refusal("this node is no longer the primary", detail=error.message) from None
-    if is_alone and result.tag == "BEGIN" and context.client.node and not cluster.is_primary:
+        raise no_primary_error("this node is no longer the primary", detail=error.message) from None
+    if is_autocommit and result.tag == "BEGIN" and context.client.node and not cluster.is_primary:
         context.connections.transactions.roll_back()  # It has waited out a planned failover.
-        raise refusal("this node is no longer the primary")
+        raise no_primary_error("this node is no longer the primary")
     return result
 
 
@@ -215,9 +231,9 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
         transaction is not None
         and transaction.isolation is Isolation.SERIALIZABLE
         and not transaction.has_written
-        and own.shared.binds(transaction)
+        and own.shared.is_tied_to_node(transaction)
         and isinstance(statement.control, Commit)
-        and not cluster.is_primary_still(TURN_S)
+        and not cluster.is_primary_still(ATTEMPT_WAIT_S)
     ):
         own.roll_back()
         raise primary_changed()
@@ -230,31 +246,31 @@ def _run_on_replica(
         return _transact(context, cluster, statement, parameters, run_here)
     own = context.connections.transactions
     own.check_usable()
-    locks.lose(context)
+    locks.release_after_failover(context)
     context.at_primary.check()
     if statement.kind is StatementKind.EXPLAIN:
         start = statement.explain.body_start
-        executed = prepared_statements.unfolded(context, statement.text, start, parameters)
+        executed = prepared_statements.expand_explained_execute(context, statement.text, start, parameters)
         if executed is not None:
-            statement, parameters = statement.in_words(executed[0]), executed[1]
+            statement, parameters = statement.with_text(executed[0]), executed[1]
     transaction = own.explicit
     is_there = transaction is not None and (
-        _belongs_there(transaction) or context.at_primary.transaction is transaction
+        _needs_primary(transaction) or context.at_primary.transaction is transaction
     )
     try:
-        place = placed(context, cluster, statement, is_there=is_there)
+        place = resolve_destination(context, cluster, statement, is_there=is_there)
     except OperationalError as error:
-        if not is_refusal(error) or not can_read_there(context, cluster, statement):
+        if not is_no_primary_error(error) or not can_read_on_primary(context, cluster, statement):
             raise
-        return _run_there(context, cluster, statement, parameters)
+        return _forward(context, cluster, statement, parameters)
     if place is Destination.PRIMARY:
         if transaction is not None and not is_there:
             transaction.check_may_write(statement.kind.value.upper())
-        return _change(context, cluster, statement, parameters)
+        return _forward_write(context, cluster, statement, parameters)
     _check_draws_nothing(context, statement)
     if is_there and place is Destination.READ:
         if statement.kind in _READABLE_THERE:
-            return _run_there(context, cluster, statement, parameters)
+            return _forward(context, cluster, statement, parameters)
         return _fill_here(context, cluster, statement, parameters, run_here)
     if transaction is not None and is_there and transaction.isolation is not Isolation.READ_COMMITTED:
         # The transaction's first statement fixes its snapshot.
@@ -262,12 +278,14 @@ def _run_on_replica(
     return run_here(context, statement, parameters)
 
 
-def _belongs_there(transaction: Transaction) -> bool:
+def _needs_primary(transaction: Transaction) -> bool:
     """Return whether a transaction needs locks, which are effective only on the primary."""
     return not transaction.read_only or transaction.isolation is Isolation.SERIALIZABLE
 
 
-def _change(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result:
+def _forward_write(
+    context: Context, cluster: Cluster, statement: Statement, parameters: Parameters
+) -> Result:
     """Run a write on the primary, sending along any rows that it reads from local sources such as files."""
     if statement.kind is StatementKind.COPY_FROM:
         context.reads.wait(cluster)  # The table's definition determines which columns the file fills.
@@ -278,13 +296,13 @@ def _change(context: Context, cluster: Cluster, statement: Statement, parameters
             fed = _feed(context, cluster, readable, given)
     elif statement.kind in _FED:
         fed = _feed(context, cluster, statement, parameters)
-    return fed if fed is not None else _run_there(context, cluster, statement, parameters)
+    return fed if fed is not None else _forward(context, cluster, statement, parameters)
 
 
 def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: Parameters) -> Result | None:
     """Run a write on the primary with rows that only this node has, or return None if it needs no such rows."""
     is_file = statement.kind is StatementKind.COPY_FROM
-    fed = take_apart(context, statement, parameters)
+    fed = split_off_query(context, statement, parameters)
     if fed is None or not (is_file or _reads_only_here(context, cluster, fed.query)):
         return None
     permission.admit(context, statement)  # The primary cannot see where the rows come from.
@@ -292,9 +310,9 @@ def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: 
     query, values = fed.query, fed.query_parameters
     if not context.is_secured and (secured := secure(context, Statement(query), values)) is not None:
         query, values = secured.statement.text, secured.parameters
-    rows = Source(HANDED_IN, reading_own(query), values)
-    rest = statement.in_words(collated_rest(context, statement, fed))
-    result = _run_there(context, cluster, rest, fed.rest_parameters, [rows])
+    rows = Source(INPUT_ROWS, rewrite_current_setting(query), values)
+    rest = statement.with_text(collated_rest(context, statement, fed))
+    result = _forward(context, cluster, rest, fed.rest_parameters, [rows])
     if is_file:
         result.tag = f"COPY {result.rowcount}"
     return result
@@ -320,16 +338,16 @@ def _fill_here(
     run_here: Handler,
 ) -> Result:
     """Fill a table that only this node has with rows that only the transaction at the primary sees."""
-    fed = take_apart(context, statement, parameters) if statement.kind in _FED else None
+    fed = split_off_query(context, statement, parameters) if statement.kind in _FED else None
     if fed is None or statement.kind is StatementKind.COPY_FROM:
         raise _cannot_read(statement)
-    rest = statement.in_words(collated_rest(context, statement, fed))
-    read = _run_there(context, cluster, Statement(fed.query), fed.query_parameters)
+    rest = statement.with_text(collated_rest(context, statement, fed))
+    read = _forward(context, cluster, Statement(fed.query), fed.query_parameters)
     with read.fetch_record_batch() as rows:
-        return handed_in(context, rows, partial(run_here, context, rest, fed.rest_parameters))
+        return with_uploaded_rows(context, rows, partial(run_here, context, rest, fed.rest_parameters))
 
 
-def _run_there(
+def _forward(
     context: Context,
     cluster: Cluster,
     statement: Statement,
@@ -349,33 +367,33 @@ def _run_there(
     if transaction is not None:
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read &= statement.kind in _ONLY_READS
-        at_primary.has_defined |= statement.kind in DEFINITIONS
+        at_primary.has_run_ddl |= statement.kind in DEFINITIONS
     execute = partial(at_primary.execute, context, cluster)
     is_harmless = statement.kind in _HARMLESS
     sources = sources_of(context, sql) if sources is None else sources
-    with carried(context, cluster, sources):
+    with shipped_to_primary(context, cluster, sources):
         if not is_harmless:
             at_primary.open(context, cluster)
-            context.reads.notice_change()
+            context.reads.record_write()
         result = execute(sql, parameters, is_harmless=is_harmless)
         if result.streaming and transaction is None:
             if not result.keep(BATCH_ROWS):
                 result.move(context.gateway.scratch.path)  # The next statement may not go to the primary.
             result.check()  # The client has seen no rows yet, so the statement can still be retried.
     if statement.kind in (StatementKind.LOCK, StatementKind.ADVISORY):
-        return _with_locks_counted(context, statement.in_words(sql), result)
+        return _with_locks_counted(context, statement.with_text(sql), result)
     if statement.kind in DEFINITIONS or statement.kind is StatementKind.ADMIN:
-        _follow_definitions(context, cluster)
-        if at_primary.has_defined and changed_over_groups(context.gateway.catalog):
+        _wait_for_ddl(context, cluster)
+        if at_primary.has_run_ddl and changed_distributed_tables(context.gateway.catalog):
             at_primary.handed_over = transaction
     return result
 
 
-def _follow_definitions(context: Context, cluster: Cluster) -> None:
+def _wait_for_ddl(context: Context, cluster: Cluster) -> None:
     """Wait until this replica has applied the DDL, so that local catalog reads see it at any consistency level."""
     with suppress(OperationalError):
-        held(
-            partial(cluster.wait_readable, Consistency.STRONG, TURN_S),
+        retry_during_failover(
+            partial(cluster.wait_readable, Consistency.STRONG, ATTEMPT_WAIT_S),
             context.at_primary.failover_timeout_s,
             cluster,
         )
@@ -393,7 +411,7 @@ def _transact(
     command = statement.control
     if transaction is None:
         ends_prepared = isinstance(command, EndPrepared)
-        return _run_there(context, cluster, statement, None) if ends_prepared else here()
+        return _forward(context, cluster, statement, None) if ends_prepared else here()
     if isinstance(command, Prepare) and transaction.state is State.ACTIVE and transaction.failure is None:
         return _prepare(context, cluster, statement, transaction)
     if isinstance(command, HoldSnapshot) and command.is_on:
@@ -401,7 +419,7 @@ def _transact(
     if (
         isinstance(command, SetConstraints | HoldSnapshot)
         and transaction.is_open
-        and _belongs_there(transaction)
+        and _needs_primary(transaction)
     ):
         at_primary.begin(context, cluster, transaction)
         at_primary.has_only_read &= isinstance(command, HoldSnapshot)
@@ -416,15 +434,15 @@ def _transact(
             if not (isinstance(command, RollbackTo) and transaction.is_open):
                 own.check_usable()
             at_primary.execute(context, cluster, statement.text).close()
-    if at_primary.has_defined and isinstance(command, Commit | Rollback | Prepare | RollbackTo):
-        _follow_definitions(context, cluster)
+    if at_primary.has_run_ddl and isinstance(command, Commit | Rollback | Prepare | RollbackTo):
+        _wait_for_ddl(context, cluster)
     return here()
 
 
 def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> Result:
     """Commit on the primary, which decides the outcome, and then end the local counterpart."""
     own = context.connections.transactions
-    context.reads.notice_change()
+    context.reads.record_write()
     try:
         is_committed = context.at_primary.end(context, cluster, "COMMIT") == "COMMIT"
     except BaseException:
@@ -432,7 +450,7 @@ def _commit(context: Context, cluster: Cluster, here: Callable[[], Result]) -> R
         raise
     if not is_committed:
         own.fail()
-    with interruption.undisturbed():  # A commit on the primary can no longer be canceled.
+    with interruption.uninterruptible():  # A commit on the primary can no longer be canceled.
         return here()
 
 
@@ -441,13 +459,13 @@ def _prepare(context: Context, cluster: Cluster, statement: Statement, transacti
     own, at_primary = context.connections.transactions, context.at_primary
     try:
         if at_primary.transaction is not transaction:
-            if own.shared.binds(transaction):
+            if own.shared.is_tied_to_node(transaction):
                 raise primary_changed()  # It was begun while this node was the primary.
             # It has only read, and on this node: the primary prepares another one like it.
             own.roll_back()
             twin = own.begin(transaction.isolation, read_only=transaction.read_only)
             at_primary.begin(context, cluster, twin)
-        context.reads.notice_change()
+        context.reads.record_write()
         tag = at_primary.end(context, cluster, statement.text)
         if tag != "ROLLBACK":
             own.commit()  # It has changed nothing here.

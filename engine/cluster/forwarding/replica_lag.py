@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
-from ...executor.remote.failover_wait import is_refusal
+from ...executor.remote.failover_wait import is_no_primary_error
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from .destination import Destination, destination_of
@@ -20,7 +20,9 @@ if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
 
 
-def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there: bool) -> Destination:
+def resolve_destination(
+    context: Context, cluster: Cluster, statement: Statement, *, is_there: bool
+) -> Destination:
     """Return where a statement runs, first waiting for this replica if it runs here. Raises errors.Error.
 
     `is_there` says whether the session's transaction is on the primary.
@@ -37,19 +39,23 @@ def placed(context: Context, cluster: Cluster, statement: Statement, *, is_there
     elif not is_there:
         context.reads.wait(cluster)
     elif place is Destination.LISTING:
-        context.at_primary.learn_definitions(cluster)
+        context.at_primary.sync_schema(cluster)
     # What a name means may have changed: a new view may draw from a sequence.
     is_known = version == context.gateway.catalog.version
     return place if is_known else destination_of(context, statement)
 
 
-def can_read_there(context: Context, cluster: Cluster, statement: Statement) -> bool:
+def can_read_on_primary(context: Context, cluster: Cluster, statement: Statement) -> bool:
     """Return whether the primary can answer a query instead of this lagging replica."""
     transaction = context.connections.transactions.explicit
-    has_snapshot = transaction is not None and transaction.has_looked and not transaction.isolation.sees_anew
+    has_snapshot = (
+        transaction is not None
+        and transaction.has_looked
+        and not transaction.isolation.has_statement_snapshots
+    )
     if statement.kind is not StatementKind.QUERY or has_snapshot or statement.names_files:
         return False
-    context.reads.wait_for_definitions(cluster)  # Resolving its names needs the current schema.
+    context.reads.wait_for_schema(cluster)  # Resolving its names needs the current schema.
     return destination_of(context, statement) is Destination.READ and reads_only_shared(
         context, statement.text
     )
@@ -60,6 +66,6 @@ def _wait_for_listing(context: Context, cluster: Cluster) -> None:
     try:
         context.reads.wait(cluster)
     except OperationalError as error:
-        if not is_refusal(error):
+        if not is_no_primary_error(error):
             raise
-        context.reads.wait_for_definitions(cluster)
+        context.reads.wait_for_schema(cluster)

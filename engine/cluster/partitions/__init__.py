@@ -2,8 +2,8 @@
 
 - `query_division.py` makes one partition per shard if the user's SQL can run on each shard alone
   (`planner/shardwise.py`).
-- `keepers.py` has every node with a copy of a shard take a snapshot of it, using the consistent-snapshot protocol of
-  distributed queries, so losing a node loses no partition. DuckDB connections cannot share a snapshot, so
+- `snapshot_holders.py` has every node with a copy of a shard take a snapshot of it, using the consistent-snapshot
+  protocol of distributed queries, so losing a node loses no partition. DuckDB connections cannot share a snapshot, so
   `snapshots.py` takes three per shard.
 - `sinks.py` stages the writers' rows in files for a single `INSERT`. Separate transactions would block each other,
   since a load locks whole shards, and could not commit atomically. The cost is that all rows pass through one node.

@@ -29,25 +29,25 @@ def addresses(context: Context) -> dict[str, str]:
     is_local = _is_loopback(_host(context.client.address))
     found = {}
     for node in listeners.keys() & hosts.keys():
-        is_beside = is_local and hosts[node] == hosts.get(cluster.node)
+        is_same_host = is_local and hosts[node] == hosts.get(cluster.node)
         lines = (address for protocol, address in listeners[node] if protocol == "lines")
-        if address := reachable(lines, hosts[node], is_beside=is_beside):
+        if address := reachable(lines, hosts[node], is_same_host=is_same_host):
             found[node] = address
     return found
 
 
-def reachable(listened: Iterable[str], host: str, *, is_beside: bool) -> str | None:
+def reachable(listened: Iterable[str], host: str, *, is_same_host: bool) -> str | None:
     """Return the first address at which a client can reach a node, or None.
 
-    `host` is the name by which other nodes know it. Loopback addresses count only with `is_beside`, which means that
+    `host` is the name by which other nodes know it. Loopback addresses count only with `is_same_host`, which means that
     the client is on the same machine.
     """
     for address in listened:
         if address.startswith("unix:"):
             continue
-        told, _, port = address.rpartition(":")
-        chosen = host if _is_anywhere(told) else told
-        if is_beside or not _is_loopback(chosen):
+        listen_host, _, port = address.rpartition(":")
+        chosen = host if _is_anywhere(listen_host) else listen_host
+        if is_same_host or not _is_loopback(chosen):
             return f"{chosen}:{port}"
     return None
 

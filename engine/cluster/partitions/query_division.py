@@ -1,7 +1,7 @@
 """This module divides a query into partitions: one per shard if each can answer it alone, or else a single one.
 
 Together, the partitions contain exactly the rows that the query would return now in this session. They require the same
-privileges as the query. `keepers.py` holds the snapshots, and `reader.py` reads the partitions.
+privileges as the query. `snapshot_holders.py` holds the snapshots, and `reader.py` reads the partitions.
 """
 
 from __future__ import annotations
@@ -11,8 +11,8 @@ from contextlib import ExitStack, closing
 from typing import TYPE_CHECKING
 
 from ... import interruption
-from ...catalog.grouped import groups_for, planned_over
-from ...commands.ddl.user_types import written_out
+from ...catalog.distributed import groups_for, planner_catalog
+from ...commands.ddl.user_types import inline_user_types
 from ...errors import Error, Notice, ProgrammingError
 from ...executor.dml import temporary
 from ...executor.privileges import permission
@@ -26,19 +26,19 @@ from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...planner.shardwise import shardwise
 from ...types import Column, Parameters
-from ..distributed.connections.metadata_group import takes_part
-from ..distributed.names.named_tables import named
+from ..distributed.connections.metadata_group import is_participant
+from ..distributed.names.named_tables import distributed_tables_of
 from . import registry
 from .addresses import addresses
-from .keepers import Keepers, keep_at_home, keep_in_groups
-from .reader import Ticket, WholeAnswer
+from .reader import BufferedResult, Ticket
+from .snapshot_holders import SnapshotHolders, snapshot_groups, snapshot_local_shards
 from .snapshots import WHOLE, DefinitionsChangedError
 from .views import with_all_views
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ...catalog.model import Catalog, GroupedTable
+    from ...catalog.model import Catalog, DistributedTable
     from ...executor.context import Context
 
 COLUMNS = (
@@ -78,7 +78,7 @@ _Divided = tuple["pa.Schema", Sequence[_Partition]]
 def divide(context: Context, sql: str, parameters: Parameters) -> Result:
     """Open the partitions of a query, and return a row for each. Raises errors.Error."""
     catch_up(context)
-    statement = Statement(context.as_meant(sql))
+    statement = Statement(context.translate_nested(sql))
     if statement.kind is not StatementKind.QUERY:
         raise ProgrammingError(
             "only a query can be read as partitions",
@@ -138,15 +138,15 @@ def _sees_more(context: Context, sql: str) -> str | None:
     """Describe what the session sees that a shard's snapshot would not, or return None."""
     transaction, groups = context.connections.transactions.explicit, context.group_sessions
     if transaction is not None and (
-        not transaction.isolation.sees_anew
+        not transaction.isolation.has_statement_snapshots
         or context.connections.snapshots.is_held
-        or takes_part(context)
+        or is_participant(context)
         or (groups is not None and groups.begun)
     ):
         return "its transaction has uncommitted writes or its own snapshot"
     if context.has_own_macros or context.gateway.calls_macro(sql):
         return "it may call a macro, which is not available on the shards"
-    return "a temporary table hides a permanent table" if temporary.hides(context, sql) else None
+    return "a temporary table hides a permanent table" if temporary.shadows_table(context, sql) else None
 
 
 def _attempt(
@@ -157,10 +157,10 @@ def _attempt(
     catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
     if (why := _sees_more(context, viewed.text)) is not None:
         return why
-    tables = named(context, viewed) if catalog.grouped else []
-    sql = written_out(context.gateway, viewed.text) if tables else viewed.text
+    tables = distributed_tables_of(context, viewed) if catalog.grouped else []
+    sql = inline_user_types(context.gateway, viewed.text) if tables else viewed.text
     with context.binder.given(parameters) as binder:
-        planned = planned_over(catalog, groups_for(tables), context.temporaries) if tables else catalog
+        planned = planner_catalog(catalog, groups_for(tables), context.temporaries) if tables else catalog
         places = shardwise(sql, parameters, planned, binder)
     if isinstance(places, str):
         return places
@@ -168,17 +168,17 @@ def _attempt(
     with closing(_run(context, f"{statement.text}\nLIMIT 0", parameters)) as result:
         schema = result.fetch_record_batch().schema
     try:
-        return schema, _kept(context, stack, catalog, tables, places, (sql, parameters))
+        return schema, _snapshot_partitions(context, stack, catalog, tables, places, (sql, parameters))
     except ProgrammingError as error:  # For example, a column may be qualified with its database or view.
         stack.close()
         return f"a shard rejected the query ({error.message.splitlines()[0]})"
 
 
-def _kept(
+def _snapshot_partitions(
     context: Context,
     stack: ExitStack,
     catalog: Catalog,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     places: dict[int, int],
     query: tuple[str, Parameters],
 ) -> list[_Partition]:
@@ -188,19 +188,19 @@ def _kept(
     """
     if tables:
         groups = groups_for(tables)
-        kept = keep_in_groups(context, stack, [groups[place] for place in places.values()], tables, query)
+        kept = snapshot_groups(context, stack, [groups[place] for place in places.values()], tables, query)
         catch_up(context)
         if context.gateway.catalog.version != catalog.version:
             raise DefinitionsChangedError
         return [_Partition(None, group, _tickets(one, WHOLE, 0, group)) for group, one in kept.items()]
-    keepers = keep_at_home(context, stack, list(places.values()), query, catalog.version)
+    keepers = snapshot_local_shards(context, stack, list(places.values()), query, catalog.version)
     return [
         _Partition(shard, None, _tickets(keepers, place, turn))
         for turn, (shard, place) in enumerate(places.items())
     ]
 
 
-def _tickets(keepers: Keepers, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
+def _tickets(keepers: SnapshotHolders, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
     """Return a ticket for each node, in an order rotated by `turn`."""
     nodes = list(keepers.nodes)
     first = turn % len(nodes)
@@ -216,7 +216,7 @@ def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters
     with closing(_run(context, statement.text, parameters)) as result:
         schema = result.fetch_record_batch().schema
         file, _ = files.add(schema, result.batches())
-    registry.publish(context, stack, name, WholeAnswer(result.columns, files, file))
+    registry.publish(context, stack, name, BufferedResult(result.columns, files, file))
     cluster = context.gateway.cluster
     return schema, [_Partition(None, None, {"" if cluster is None else cluster.node: Ticket(name)})]
 

@@ -20,7 +20,7 @@ from ...parser.partitions import Verb, statement_of
 from ...storage.row_files import RowFiles, closed
 from ...types import Column
 from . import registry
-from .snapshots import Snapshots, passed_on
+from .snapshots import Snapshots, stream_result
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -46,17 +46,17 @@ class Ticket:
     def decode(cls, text: str) -> Ticket:
         """Parse the output of `encode`. Raises OperationalError."""
         try:
-            told = json.loads(text)
+            fields = json.loads(text)
         except (ValueError, RecursionError):
             raise closed() from None
-        match told:
+        match fields:
             case [str(name), int() | None as place, str(group), str(node)]:
                 return cls(name, place, group, node)
         raise closed()
 
 
 @dataclass(frozen=True, slots=True)
-class WholeAnswer:
+class BufferedResult:
     """This holds the buffered rows of a query that is a single partition."""
 
     columns: tuple[Column, ...]
@@ -74,9 +74,9 @@ def read(context: Context, ticket: Ticket) -> Result:
         return _read_in_group(context, ticket)
     if ticket.place is not None:
         return registry.find(context, ticket.name, Snapshots).read(context, ticket.place)
-    whole = registry.find(context, ticket.name, WholeAnswer)
+    whole = registry.find(context, ticket.name, BufferedResult)
     rows = ArrowRows(whole.files.schema(whole.file), whole.files.batches(whole.file))
-    return passed_on(Result(whole.columns, "SELECT", arrow=rows), ExitStack())
+    return stream_result(Result(whole.columns, "SELECT", arrow=rows), ExitStack())
 
 
 def _read_in_group(context: Context, ticket: Ticket) -> Result:
@@ -84,4 +84,4 @@ def _read_in_group(context: Context, ticket: Ticket) -> Result:
     with ExitStack() as stack:
         sessions = stack.enter_context(closing(sessions_of(context).lend())).at(ticket.node)
         result = sessions.execute(ticket.group, statement_of(Verb.READ, there.encode()), arrow=exactly)
-        return passed_on(result, stack)
+        return stream_result(result, stack)

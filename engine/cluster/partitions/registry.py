@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 Kept = TypeVar("Kept")
 
-MOST = 64
+MAX_OPEN = 64
 """A session may have this many partition sets and sinks open. More than that indicates a leak."""
 
 
@@ -48,9 +48,9 @@ def users_name(context: Context, name: str) -> str:
 def opening(context: Context, name: str) -> Iterator[ExitStack]:
     """Yield a stack that replaces the entry `name` and stays open until `close`, unless the block raises."""
     close(context, name)
-    if len(context.partitions) >= MOST:
+    if len(context.partitions) >= MAX_OPEN:
         raise OperationalError(
-            f"too many open partition sets and sinks in this session (limit {MOST})",
+            f"too many open partition sets and sinks in this session (limit {MAX_OPEN})",
             sqlstate="53400",
             hint="Close the ones that are no longer needed, for example by using a `with` block.",
         )

@@ -16,11 +16,11 @@ import pyarrow as pa
 
 from ...commands.transactions import own_transaction
 from ...errors import ProgrammingError
-from ...executor.dml.uploaded_rows import handed_in
+from ...executor.dml.uploaded_rows import with_uploaded_rows
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
 from ...gateway.home import HOME
-from ...gateway.results.query_start import Opening, exactly
+from ...gateway.results.query_start import QueryStart, exactly
 from ...gateway.results.result import Result
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import dataclass
@@ -30,7 +30,7 @@ from ...parser.partitions import malformed
 from ...parser.statement import Statement
 from ...parser.target import name_of_target
 from ...storage.row_files import RowFiles, closed
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Column, quote_identifier
 from ..distributed.names.named_tables import find
 from . import registry
@@ -67,7 +67,7 @@ def open_sink(context: Context, named: str, on_conflict: str) -> Result:
     table = _table(context, named)
     # Qualify the name fully, so that a temporary table created later cannot get the rows.
     target = ".".join([HOME, quote_identifier(table.schema), quote_identifier(table.name)])
-    insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(HANDED_IN)}"
+    insert = f"{_INSERTS[on_conflict]} INTO {target} BY NAME SELECT * FROM {quote_identifier(INPUT_ROWS)}"
     permission.admit(context, Statement(insert))
     name, cluster = registry.new_name(), context.gateway.cluster
     with registry.opening(context, name) as stack:
@@ -90,7 +90,7 @@ def _table(context: Context, named: str) -> Table:
             hint='Use SQL syntax, for example shop."Order Lines".',
         )
     written = ".".join(map(quote_identifier, found[0]))
-    name = name_of_target(context.as_meant(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
+    name = name_of_target(context.translate_nested(f"INSERT INTO {written} DEFAULT VALUES")) or found[0]
     gateway, grouped = context.gateway, find(context, name)
     table = grouped.table if grouped else gateway.catalog.table(*gateway.schema_and_name(name))
     is_temporary = len(name) == 1 and folded(name[0]) in context.temporaries
@@ -106,7 +106,9 @@ def _table(context: Context, named: str) -> Table:
 def write(context: Context, name: str) -> Result:
     """Stage the rows that the client has sent, and return a receipt for them. Raises errors.Error."""
     sink = registry.find(context, name, _Sink)
-    opening = Opening(context.connections.gateway, f"FROM {quote_identifier(HANDED_IN)}", None, None, exactly)
+    opening = QueryStart(
+        context.connections.gateway, f"FROM {quote_identifier(INPUT_ROWS)}", None, None, exactly
+    )
     opening.run()
     result = opening.result()
     try:
@@ -132,6 +134,6 @@ def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
         for schema, files in by_schema.values():
             batches = chain.from_iterable(map(sink.files.batches, files))
             rows = pa.RecordBatchReader.from_batches(schema, batches)
-            count += handed_in(context, rows, partial(context.run, sink.insert)).rowcount
+            count += with_uploaded_rows(context, rows, partial(context.run, sink.insert)).rowcount
     registry.close(context, name)
     return Result((), f"INSERT 0 {count}", rowcount=count)

@@ -4,7 +4,7 @@ A snapshot is a DuckDB transaction, which connections cannot share and which an 
 shard has several identical ones, for concurrent readers and for retries. Regardless of later commits and DDL, every
 read returns the same rows or fails.
 
-`planner/shardwise.py` checks the query, and `keepers.py` makes the snapshots of different nodes consistent.
+`planner/shardwise.py` checks the query, and `snapshot_holders.py` makes the snapshots of different nodes consistent.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, OperationalError, SerializationError
 from ...gateway.results.arrow import ArrowRows
-from ...gateway.results.query_start import Opening, always
+from ...gateway.results.query_start import QueryStart, always
 from ...gateway.results.result import Result
-from ...gateway.shards.snapshot_start import look
+from ...gateway.shards.snapshot_start import start_snapshot
 from ...parser.consistency import Consistency
 from ...storage import duck
 from ...storage.row_files import closed
@@ -36,7 +36,7 @@ WHOLE = -2
 COPIES = 3
 _KEEP_TIME_ZONE = "SET SESSION TimeZone = system.main.current_setting('TimeZone')"
 CATCH_UP_S = 0.4
-_PATIENCE_S = 1.0
+_GRACE_S = 1.0
 """A canceled reader gets this long to stop at its next batch, because interrupting it would lose the snapshot."""
 
 
@@ -73,7 +73,7 @@ class Snapshots:
             for place, copies in self._free.items():
                 for connection in copies:
                     duck.begin(connection)
-                    look(connection, list(transactions.stores) if place == WHOLE else [place])
+                    start_snapshot(connection, list(transactions.stores) if place == WHOLE else [place])
         for connection in chain.from_iterable(self._free.values()):
             # The gateway's views, macros and types have a snapshot of their own, which also begins on first access.
             duck.rows(connection, f"DESCRIBE {self._sql}", self._parameters)
@@ -88,15 +88,15 @@ class Snapshots:
                 hint="Request new partitions.",
             )
         connection = self._borrow(place)
-        stop = _Stopping(connection)
+        stop = _DelayedInterrupt(connection)
         context.connections.on_interrupt.add(stop)
         with ExitStack() as stack:
             stack.callback(self._give_back, connection)
             stack.callback(context.connections.on_interrupt.discard, stop)
             stack.callback(stop.end)
-            opening = Opening(connection, self._sql, self._parameters, None, always)
+            opening = QueryStart(connection, self._sql, self._parameters, None, always)
             opening.run()
-            return passed_on(opening.result(), stack)
+            return stream_result(opening.result(), stack)
 
     def close(self) -> None:
         """Refuse new reads. Reads in progress may finish."""
@@ -142,7 +142,7 @@ class Snapshots:
         connection.close()
 
 
-class _Stopping:
+class _DelayedInterrupt:
     """This callback is called repeatedly until a canceled statement stops, and interrupts it after a grace period."""
 
     def __init__(self, connection: duck.Connection) -> None:
@@ -153,7 +153,7 @@ class _Stopping:
     def __call__(self) -> None:
         with self._lock:
             self._since_s = self._since_s or time.monotonic()
-            if self._connection is not None and time.monotonic() - self._since_s > _PATIENCE_S:
+            if self._connection is not None and time.monotonic() - self._since_s > _GRACE_S:
                 duck.interrupt(self._connection)
 
     def end(self) -> None:
@@ -188,7 +188,7 @@ def keep(
     registry.publish(context, stack, name, snapshots)
 
 
-def passed_on(result: Result, stack: ExitStack) -> Result:
+def stream_result(result: Result, stack: ExitStack) -> Result:
     """Wrap an Arrow result so that it streams in this session, and close `stack` after its last row."""
     stack.callback(result.close)
     schema = result.fetch_record_batch().schema

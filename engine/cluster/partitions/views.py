@@ -39,5 +39,5 @@ def with_all_views(context: Context, query: Statement) -> Statement:
             text = (
                 f"{text[: ref.start]}({query_of_view(catalog, views[ref.table.key])}){alias}{text[ref.end :]}"
             )
-        query = query.in_words(text)
+        query = query.with_text(text)
     return query

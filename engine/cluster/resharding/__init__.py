@@ -4,7 +4,7 @@
 its stages on the metadata group's primary. `mover.py` sends the requests of the protocol in
 `engine/cluster/resharding/protocol/`, and `site/` serves them. All moved rows pass through that primary.
 
-`planning.py` leaves a shard in place if few rows leave it. DuckDB cannot hide rows from the user's SQL, so those rows
+`planner.py` leaves a shard in place if few rows leave it. DuckDB cannot hide rows from the user's SQL, so those rows
 are deleted during the switch while statements wait, at a microsecond each. Other statements pay one comparison after
 taking their lock or snapshot (`executor/layout_changes.py`).
 """

@@ -1,7 +1,7 @@
 """This module computes the layout that the sharding clauses of ALTER TABLE request. Unspecified parts are kept.
 
 A layout that cannot preserve every key and constraint of its tables is rejected with the reason.
-`commands/ddl/shape.py` interprets the clauses, and `planning.py` checks that every row has a shard.
+`commands/ddl/shape.py` interprets the clauses, and `planner.py` checks that every row has a shard.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from ...sharding import Strategy
 from ...sharding.consistent import MAX_SHARDS
 from ..distributed.ddl.placement import groups_for, parts_in
 from ..distributed.ddl.tables import PARTS
-from . import layouts, parts, planning
+from . import layouts, parts, planner
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
@@ -42,7 +42,7 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
             hint=f"Use ALTER TABLE … SET {name} instead.",
             position=clause.position,
         )
-    plan = planning.described(sites, current, replace(current, is_bare=is_new))
+    plan = planner.plan_from_schema(sites, current, replace(current, is_bare=is_new))
     if is_new:
         _check_plain(plan)
         current = replace(plan.target, tables=(replace(current.tables[0], is_pinned=False),))
@@ -63,15 +63,21 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
     wanted = replace(wanted, group_shards=-(-(clause.shards or 0) // len(groups)) if is_counted else 0)
     if set(plan.shards.values()) == {wanted.group_shards} and current.groups:
         wanted = replace(wanted, group_shards=0)
-    beside = None if groups or clause.colocate_with is None else gateway.find_table(clause.colocate_with)
+    colocated_table = (
+        None if groups or clause.colocate_with is None else gateway.find_table(clause.colocate_with)
+    )
     tables = (
-        replace(table, is_pinned=table.is_pinned or is_placed, placements=beside.placements if beside else ())
+        replace(
+            table,
+            is_pinned=table.is_pinned or is_placed,
+            placements=colocated_table.placements if colocated_table else (),
+        )
         for table in wanted.tables
     )
     return replace(wanted, tables=tuple(tables))
 
 
-def _check_plain(plan: planning.Plan) -> None:
+def _check_plain(plan: planner.Plan) -> None:
     """Raise NotSupportedError unless a table can be copied as plain columns and rows."""
     table, *others = plan.source.tables
     if others or plan.blueprints[0].generated:
@@ -84,22 +90,22 @@ def movable(sites: Sites, wanted: Layout) -> Layout:
     current = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     layouts.check_unlinked(sites.context.gateway, current)
     layouts.check_kept_keys(sites.context.gateway, wanted)
-    blueprints = planning.described(sites, current, wanted).blueprints
+    blueprints = planner.plan_from_schema(sites, current, wanted).blueprints
     for table, blueprint in zip(current.tables, blueprints, strict=True):
         if table.name.lower() in blueprint.parents:
-            raise layouts.held_by_key(
+            raise layouts.foreign_key_error(
                 table, "references the table itself, and DuckDB can only insert such rows one at a time"
             )
         if current.groups and blueprint.table.foreign_keys:
-            raise layouts.held_by_key(
+            raise layouts.foreign_key_error(
                 table, "is stored in the catalog of each replication group and cannot be moved"
             )
         if blueprint.parents and wanted.groups:
-            raise layouts.held_by_key(table, "cannot be enforced across replication groups")
-    return replace(wanted, tables=tuple(wanted.tables[number] for number in planning.in_order(blueprints)))
+            raise layouts.foreign_key_error(table, "cannot be enforced across replication groups")
+    return replace(wanted, tables=tuple(wanted.tables[number] for number in planner.in_order(blueprints)))
 
 
-def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strategy:
+def _strategy(sites: Sites, plan: planner.Plan, create: CreateTable) -> Strategy:
     """Return the new sharding strategy of the plan's first table."""
     context, clause, current = sites.context, create.clause, plan.source
     table, blueprint, groups = current.tables[0], plan.shadows[0], create.clause.groups
@@ -121,7 +127,7 @@ def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strateg
             return table.strategy
         clause = replace(clause, kind=table.strategy.kind, columns=table.shard_key)
     if clause.colocate_with is not None:
-        is_keyed_so = len(table.shard_key) == len(_other(context.gateway, clause).shard_key)
+        is_keyed_so = len(table.shard_key) == len(_colocation_target(context.gateway, clause).shard_key)
         columns = clause.columns or (table.shard_key if is_keyed_so else ())
         clause = replace(clause, columns=columns, shards=None if groups else clause.shards)
     elif clause.kind in _COUNTED:
@@ -133,12 +139,12 @@ def _strategy(sites: Sites, plan: planning.Plan, create: CreateTable) -> Strateg
     return strategy
 
 
-def _part_count(plan: planning.Plan, clause: ShardClause) -> int | None:
+def _part_count(plan: planner.Plan, clause: ShardClause) -> int | None:
     """Return the number of parts for a count-based strategy, or None for the database's default."""
     current, groups = layouts.strategy_of(plan.source), clause.groups
     if not groups:
-        is_told = clause.shards is not None or current.kind == "reference" or plan.target.is_bare
-        return clause.shards if is_told else sum(plan.shards.values())
+        uses_clause = clause.shards is not None or current.kind == "reference" or plan.target.is_bare
+        return clause.shards if uses_clause else sum(plan.shards.values())
     if clause.kind == "spread":
         return len(groups)
     if plan.source.groups and current.kind == clause.kind and current.shard_count >= 4 * len(groups):
@@ -153,17 +159,19 @@ def _places(
     if not groups or strategy.kind == "reference":
         return groups
     if clause.colocate_with is not None:
-        return gateway.catalog.grouped[_other(gateway, clause).key].groups
+        return gateway.catalog.grouped[_colocation_target(gateway, clause).key].groups
     if strategy.shard_count < len(groups) and (clause.groups or clause.nodes):
         raise _too_few(f"the strategy defines {strategy.shard_count} shards,", groups, clause)
     if current.groups and strategy.to_json() == layouts.strategy_of(current).to_json():
         return (
-            current.groups if set(groups) == set(current.groups) else parts.shared_out(current.groups, groups)
+            current.groups
+            if set(groups) == set(current.groups)
+            else parts.balance_by_count(current.groups, groups)
         )
     return parts_in(strategy, groups, () if clause.is_placed else gateway.catalog.grouped.values())
 
 
-def _other(gateway: Gateway, clause: ShardClause) -> Table:
+def _colocation_target(gateway: Gateway, clause: ShardClause) -> Table:
     """Return the table that COLOCATE WITH names. Raises ProgrammingError (42P01)."""
     name = clause.colocate_with or ()
     other = gateway.find_listed(name)
@@ -192,7 +200,7 @@ def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> Programmi
     )
 
 
-def _check_linked(plan: planning.Plan, strategy: Strategy, position: int) -> None:
+def _check_linked(plan: planner.Plan, strategy: Strategy, position: int) -> None:
     """Reject a new shard key if other tables move along, since they keep their own keys."""
     first, *others = plan.source.tables
     if others and strategy.key != first.strategy.key:

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from ...storage import duck
-from ...storage.arriving import arriving
+from ...storage.input_stream import registered_stream
 from ...storage.rows import unpacked
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
-    from .planning import Plan
+    from .planner import Plan
     from .sites import Sites
 
 _DIFFERING = """
@@ -51,7 +51,7 @@ def _buckets(gateway: Gateway, there: Sequence[bytes], arrived: Sequence[bytes])
     if not batches:
         return {}
     with (
-        gateway.asking(about_rows=False) as connection,
-        arriving(connection, "digests", batches[0].schema, batches),
+        gateway.internal_connection(about_rows=False) as connection,
+        registered_stream(connection, "digests", batches[0].schema, batches),
     ):
         return dict(duck.rows(connection, _DIFFERING))

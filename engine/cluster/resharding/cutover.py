@@ -11,27 +11,27 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog.model import Catalog, GroupedTable
-from ...catalog.resharding import Layout, Outcome, Stage, Task, Trouble
+from ...catalog.model import Catalog, DistributedTable
+from ...catalog.resharding import Layout, Outcome, Stage, Task, TaskProblem
 from ...commands.ddl.local_keys import without_local_keys
 from ...errors import Error, InternalError
 from ...executor.remote.group_sessions import sessions_of
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
-from ..distributed.connections.step_requests import carry_out
+from ..distributed.connections.step_requests import drive_blocking
 from ..distributed.ddl.catalog_sync import refresh
-from . import layouts, planning, tasks
+from . import layouts, planner, tasks
 from .protocol import rules, steps
 from .site import shadows
 from .site.requests import Site
-from .site.routes import outdated
+from .site.routes import outdated_task_error
 
 if TYPE_CHECKING:
-    from .planning import Plan
+    from .planner import Plan
     from .sites import Sites
 
 
-def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
+def check_schema(sites: Sites, task: Task, plan: Plan) -> None:
     """Raise errors.Error if the tables' schema no longer matches their shadows, as after CREATE INDEX."""
     catalog = sites.context.gateway.catalog
     if catalog.version == sites.checked_version:
@@ -41,16 +41,16 @@ def check_definitions(sites: Sites, task: Task, plan: Plan) -> None:
     layouts.check_kept_keys(sites.context.gateway, plan.target)
     is_changing = any(catalog.grouped[name].change for name in task.names if source.groups)
     if is_changing or not layouts.is_same(plan.source, source):
-        raise outdated("the schema has changed")
-    if planning.described(sites, source, plan.target).definitions != task.definitions:
-        raise outdated("the schema has changed")
+        raise outdated_task_error("the schema has changed")
+    if planner.plan_from_schema(sites, source, plan.target).definitions != task.definitions:
+        raise outdated_task_error("the schema has changed")
     sites.checked_version = catalog.version
 
 
 def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     """Record the decision to switch (`steps.Decide`). The caller holds HOME's fence. Raises errors.Error."""
     gateway = sites.context.gateway
-    check_definitions(sites, task, plan)
+    check_schema(sites, task, plan)
     before = gateway.catalog
     now, shadow = tasks.find(before.resharding, task.number), before.resharding.shadow(task.number)
     if shadow is None:
@@ -63,7 +63,9 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
     )
     catalog = _over_groups(shadows.swapped(before, shadow, switch, is_closed=has_more), before, plan, switch)
     left = replace(plan.source, group_shards=plan.shards[plan.sources[0]] if plan.source.groups else 0)
-    now = replace(now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=Trouble(), is_paused=False)
+    now = replace(
+        now, stage=Stage.SWITCHING, target=left, switch=switch, trouble=TaskProblem(), is_paused=False
+    )
     now = now if plan.is_uniform else replace(now, reversible_s=0.0)
     now = now if has_more else _concluded(now)
     Site(sites.context, task.number, sites.epoch).check()
@@ -74,7 +76,7 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
             closed = before.resharding.with_shadow(replace(shadow, is_closed=True))
             gateway.catalogs.adopt(before.with_resharding(closed))
         raise
-    shadows.show(gateway, before, shadow)
+    shadows.update_views(gateway, before, shadow)
     return now
 
 
@@ -90,7 +92,7 @@ def finish(sites: Sites, task: Task) -> None:
         elif wanted.site != HOME:
             sites.ask(wanted.site, "swap", task.switch, _trims(task, layout, wanted.site))
 
-    carry_out(rules.finish(task.groups), ask)
+    drive_blocking(rules.finish(task.groups), ask)
 
 
 def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
@@ -148,7 +150,7 @@ def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> 
                 if one is None or plan.target.is_bare
                 else one.made_by
             )
-            catalog = catalog.with_grouped(GroupedTable(moved, plan.target.groups, tuple(made)))
+            catalog = catalog.with_grouped(DistributedTable(moved, plan.target.groups, tuple(made)))
     return catalog
 
 
@@ -156,6 +158,6 @@ def _concluded(task: Task) -> Task:
     if task.is_detour:
         return replace(task, stage=Stage.CLEANING)
     if task.is_reversing:
-        return replace(task, stage=Stage.CLEANING, outcome=Outcome.REVERSED, trouble=Trouble())
+        return replace(task, stage=Stage.CLEANING, outcome=Outcome.REVERSED, trouble=TaskProblem())
     stage = Stage.REVERSIBLE if task.reversible_s else Stage.CLEANING
-    return replace(task, stage=stage, outcome=Outcome.DONE, switched_at=time.time(), trouble=Trouble())
+    return replace(task, stage=stage, outcome=Outcome.DONE, switched_at=time.time(), trouble=TaskProblem())

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from ...admin.system_tables.grouped import clause_of
+from ...admin.system_tables.distributed import clause_of
 from ...catalog.colocation import are_alike, colocated
-from ...catalog.grouped import ByGroup
-from ...catalog.model import Catalog, GroupedTable, Table
+from ...catalog.distributed import ByGroup
+from ...catalog.model import Catalog, DistributedTable, Table
 from ...catalog.resharding import Layout, TableKey
 from ...commands.ddl.foreign_keys import keys_to
 from ...errors import NotSupportedError, ProgrammingError
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
     from ...sharding import Strategy
 
-_DEALT = "system.main.hash(rowid)"
+_ROW_HASH = "system.main.hash(rowid)"
 """This expression places the rows of a table without a shard key, independently of their previous shard."""
 
 
@@ -38,7 +38,7 @@ def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
     return Layout(tuple(tables), groups)
 
 
-def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
+def linked_layout(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
     """Return the layout of `names`, followed by all tables linked by DuckDB's foreign keys. Raises errors.Error."""
     linked = list(names)
     for name in linked:
@@ -50,9 +50,9 @@ def together(gateway: Gateway, names: Sequence[TableKey]) -> Layout:
 
 def check_unlinked(gateway: Gateway, layout: Layout) -> None:
     """Raise NotSupportedError if a foreign key enforced by DuckDB links the layout to other tables."""
-    others = together(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
+    others = linked_layout(gateway, [table.key for table in layout.tables]).tables[len(layout.tables) :]
     if others:
-        raise held_by_key(
+        raise foreign_key_error(
             layout.tables[0],
             f'links it to table "{others[0].name}", which was created after the task started',
         )
@@ -65,7 +65,7 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
         if table is None or not wanted.is_bare:
             continue
         if table.foreign_keys or keys_to(gateway.catalog, table):
-            raise held_by_key(table, "would be lost")
+            raise foreign_key_error(table, "would be lost")
         if keys := table.declared_global_keys:
             raise NotSupportedError(
                 f'cannot reshard table "{table.name}": unique key "{keys[0].name}" cannot be '
@@ -74,7 +74,7 @@ def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
             )
 
 
-def held_by_key(table: Table, why: str) -> NotSupportedError:
+def foreign_key_error(table: Table, why: str) -> NotSupportedError:
     """Return the error for a foreign key that prevents resharding a table."""
     return NotSupportedError(
         f'cannot reshard table "{table.name}": a foreign key {why}',
@@ -109,18 +109,18 @@ def place_sql(layout: Layout, table: Table) -> str:
         return "0"
     if groups and strategy.key:
         strategy = ByGroup(strategy, tuple(map(groups.index, layout.groups)))
-    return shard_sql(strategy, place_count(layout), _DEALT)
+    return shard_sql(strategy, place_count(layout), _ROW_HASH)
 
 
 def shard_in_group_sql(strategy: Strategy) -> str:
     """Return an SQL expression for a row's shard within a group that uses `strategy`."""
-    return shard_sql(strategy, strategy.shard_count, f"({_DEALT} >> 32)")
+    return shard_sql(strategy, strategy.shard_count, f"({_ROW_HASH} >> 32)")
 
 
-def shard_sql(strategy: Strategy, count: int, dealt: str) -> str:
-    """Return an SQL expression for a row's shard: by its key, or `dealt` modulo `count` if there is no key."""
+def shard_sql(strategy: Strategy, count: int, row_hash: str) -> str:
+    """Return an SQL expression for a row's shard: by its key, or `row_hash` modulo `count` if there is no key."""
     if not strategy.key:
-        return f"({dealt} % {count})::INTEGER"
+        return f"({row_hash} % {count})::INTEGER"
     return f"({strategy.shard_sql([quote_identifier(column.name) for column in strategy.key])})"
 
 
@@ -159,4 +159,4 @@ def clause(layout: Layout) -> str:
     if not layout.groups:
         return table.strategy.clause()
     within = f", {layout.group_shards} shards in each" if layout.group_shards else ""
-    return clause_of(GroupedTable(table, layout.groups)) + within
+    return clause_of(DistributedTable(table, layout.groups)) + within

@@ -13,10 +13,10 @@ from ...catalog import capture
 from ...catalog.model import Table
 from ...catalog.resharding import Layout, TableKey
 from ...commands.ddl.blueprints import blueprint_of, declared_blueprint
-from ...commands.ddl.definitions import changing_definitions
+from ...commands.ddl.definitions import locked_for_ddl
 from ...commands.ddl.shard_changes import change_shards
 from ...errors import Notice, NotSupportedError, OperationalError
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.shards.definitions import linked_tables
 from ...gateway.shards.names import user_table
 from ...gateway.table_format import check_upgraded
@@ -33,7 +33,7 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
     gateway, found = sites.context.gateway, []
     check_upgraded(gateway)
     catalog, seen = gateway.catalog, set[TableKey]()
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         linked = linked_tables(connection)
     for key in [table.key for table in catalog.listed_tables()] if name is None else [name]:
         if key in seen or key[0] == capture.SCHEMA or not _is_legacy(sites, key):
@@ -86,7 +86,7 @@ def rewrite_reference(sites: Sites, layout: Layout) -> None:
     for group in layouts.groups_in(layout):
         sites.execute(group, f"REWRITE {user_table(table)} NOWAIT").close()
     if not layout.groups:
-        with changing_definitions(sites.context, Statement(f"ALTER TABLE {user_table(table)}")):
+        with locked_for_ddl(sites.context, Statement(f"ALTER TABLE {user_table(table)}")):
             now = sites.context.gateway.catalog.table(*table.key)
             if now is not None and not now.has_bare_shards:
                 _rewrite_in_place(sites.context, now)
@@ -94,13 +94,13 @@ def rewrite_reference(sites: Sites, layout: Layout) -> None:
 
 def _rewrite_in_place(context: Context, table: Table) -> None:
     gateway = context.gateway
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         # The stored text calls sequences as the shards need it.
         stored, declared = blueprint_of(connection, table), declared_blueprint(connection, table)
     bare = replace(stored, table=declared.table).for_bare_shards()
     statements = {
-        home: [Composed(((sql, None),)) for sql in bare.rewriting(gateway, home)] for home in table.homes
+        home: [ComposedSql(((sql, None),)) for sql in bare.rewriting(gateway, home)] for home in table.homes
     }
     before = gateway.catalog.version
     change_shards(gateway, context.connections, statements, lambda _: gateway.catalog.with_table(bare.table))
-    gateway.views.show_since(before)
+    gateway.views.refresh_since(before)

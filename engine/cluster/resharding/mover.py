@@ -14,12 +14,12 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
-from ...catalog.resharding import Progress, Stage, Task, Trouble
+from ...catalog.resharding import Progress, Stage, Task, TaskProblem
 from ...errors import LockTimeoutError
 from ...transactions.distributed.steps import HOME
 from ...transactions.locks import Mode
 from ...transactions.transactions import CATALOG
-from ..distributed.connections.step_requests import carry_out
+from ..distributed.connections.step_requests import drive_blocking
 from . import cutover, layouts, tasks
 from .comparison import differing
 from .protocol import steps
@@ -28,7 +28,7 @@ from .site.copies import Piece
 from .site.shadows import changing_catalog
 
 if TYPE_CHECKING:
-    from .planning import Plan
+    from .planner import Plan
     from .sites import Sites
 
 SHARE = 0.15
@@ -67,9 +67,9 @@ class Mover:
     def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
         """Run a sequence of protocol steps to its end. Raises errors.Error."""
         try:
-            return carry_out(rules, self._ask)
+            return drive_blocking(rules, self._ask)
         finally:
-            self._let_go()
+            self._release_fence()
 
     def fill(self) -> None:
         """Backfill the existing rows, resuming from the task's saved progress. Raises errors.Error."""
@@ -88,13 +88,13 @@ class Mover:
                 progress = self._fill_piece(parts[progress.part :], progress)
             if (now := time.monotonic()) > saved_at + _SAVE_S:
                 rate = (progress.rows_done - rows_before) / (now - begun_at)
-                self.change(progress=replace(progress, rows_per_s=rate), trouble=Trouble())
+                self.change(progress=replace(progress, rows_per_s=rate), trouble=TaskProblem())
                 saved_at = now
         for target in self.move.targets:
             with self.throttled():
                 self._sites.ask(target, "checkpoint")
         rate = (progress.rows_done - rows_before) / max(time.monotonic() - begun_at, 1e-3)
-        self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=Trouble())
+        self.change(progress=replace(progress, rows_per_s=rate), stage=Stage.FOLLOWING, trouble=TaskProblem())
 
     @contextmanager
     def throttled(self) -> Iterator[None]:
@@ -102,7 +102,7 @@ class Mover:
         begun_at, worked_s = time.monotonic(), self._sites.worked_s
         yield
         due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
-        self._rest(due_at - time.monotonic() if self._sites.are_needed else 0.0)
+        self._rest(due_at - time.monotonic() if self._sites.are_busy else 0.0)
 
     def change(self, **fields: Any) -> None:
         """Update fields of the task in the catalog. Raises errors.Error."""
@@ -115,12 +115,12 @@ class Mover:
         at = (progress.part, progress.row, progress.end)
         (part, row, end), pieces = self._sites.ask(site, "fill", leg, shards, at, self.move.piece_rows)
         for target in self.move.targets:
-            if mine := self._for(target, pieces):
+            if mine := self._pieces_for(target, pieces):
                 self._sites.ask(target, "add", mine)
         done = progress.rows_done + sum(Piece(*piece).rows for piece in pieces)
         return replace(progress, rows_done=done, part=part, row=row, end=end)
 
-    def _for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
+    def _pieces_for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
         """Return the pieces destined for a site, with each `cell` converted to that site's shard number."""
         if site == HOME or self._plan.target.tables[0].is_reference:
             return list(pieces)
@@ -129,7 +129,7 @@ class Mover:
         mine = (piece for piece in map(Piece._make, pieces) if first <= piece.cell < first + shards)
         return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
 
-    def _of(self, site: str, scope: steps.Scope) -> steps.Scope:
+    def _scope_for(self, site: str, scope: steps.Scope) -> steps.Scope:
         """Narrow a scope to the keys that a source can have, so that a source without any is skipped during a fence."""
         if site == HOME or scope.keys is None:
             return scope
@@ -151,18 +151,18 @@ class Mover:
             case steps.Compare(scope, bits):
                 return differing(self._sites, self._plan, _plain(scope), bits)
             case steps.Read(site, scope, most_rows):
-                own = self._of(site, scope)
+                own = self._scope_for(site, scope)
                 return [] if own.keys == () else ask(site, "read", _plain(own), most_rows)
             case steps.Write(site, scope, pieces):
-                ask(site, "write", _plain(scope), self._for(site, pieces))
+                ask(site, "write", _plain(scope), self._pieces_for(site, pieces))
             case steps.Fence(site):
-                return self._has_fenced(site)
+                return self._try_fence(site)
             case steps.Unfence(site):
                 try:
                     ask(site, "unfence")
                 finally:
                     if site == HOME:
-                        self._let_go()
+                        self._release_fence()
             case steps.Decide():
                 self.task = cutover.decide(self._sites, self.task, self._plan)
                 waited_s = time.monotonic() - self._fenced_at
@@ -175,31 +175,29 @@ class Mover:
                 self._back_off()
         return None
 
-    def _has_fenced(self, site: str) -> bool:
+    def _try_fence(self, site: str) -> bool:
         timeout_s = min(FENCE_S * 2 ** min(self._rounds // _PATIENT_ROUNDS, 30), _FENCE_MAX_S)
-        in_the_way = (
-            self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
-        )
-        if in_the_way:
+        blocker = self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
+        if blocker:
             self._rounds += 1
             if site == HOME:
                 self._sites.ask(HOME, "unfence")
             if self._rounds % _PATIENT_ROUNDS == 3:
                 where = "" if site == HOME else f' in group "{site}"'
-                self.change(trouble=Trouble(f"{tasks.HELD_UP}{where}: {in_the_way}"))
-        return not in_the_way
+                self.change(trouble=TaskProblem(f"{tasks.HELD_UP}{where}: {blocker}"))
+        return not blocker
 
     def _fence_home(self, timeout_s: float) -> str:
         """Try to fence the metadata group. Return a description of the blocker, or "" on success."""
-        cutover.check_definitions(self._sites, self.task, self._plan)
+        cutover.check_schema(self._sites, self.task, self._plan)
         if self._rounds and self._plan.source.groups:
             # A transaction that has written to one group and waits at another's fence would keep the first from being
             # fenced. So block new transactions, and drain the open ones.
             self._sites.ask(HOME, "close")
             time.sleep(_SPREAD_S)
             for group in self.move.groups:
-                if in_the_way := self._sites.ask(group, "drain", timeout_s):
-                    return f'in group "{group}", {in_the_way}'
+                if blocker := self._sites.ask(group, "drain", timeout_s):
+                    return f'in group "{group}", {blocker}'
         locks, session = (
             self._gateway.transactions.locks,
             self._sites.context.connections.transactions.session,
@@ -220,7 +218,7 @@ class Mover:
             self._fence = held.pop_all()
         return ""
 
-    def _let_go(self) -> None:
+    def _release_fence(self) -> None:
         fence, self._fence = self._fence, None
         if fence is not None:
             fence.close()

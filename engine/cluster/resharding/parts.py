@@ -128,7 +128,7 @@ def in_group(layout: Layout, parts: Sequence[int], group: str) -> Layout:
     return with_strategy(layout, strategy_of(layout), groups)
 
 
-def shared_out(before: Sequence[str], groups: Sequence[str]) -> list[str]:
+def balance_by_count(before: Sequence[str], groups: Sequence[str]) -> list[str]:
     """Reassign equal-sized parts so that all `groups` have the same number, give or take one.
 
     A group gives up evenly spaced parts, because its own shards are ranges of the same hash.
@@ -149,7 +149,7 @@ def shared_out(before: Sequence[str], groups: Sequence[str]) -> list[str]:
     return after
 
 
-def evened(before: Sequence[str], groups: Sequence[str], rows: Sequence[int]) -> list[str]:
+def balance_by_rows(before: Sequence[str], groups: Sequence[str], rows: Sequence[int]) -> list[str]:
     """Assign parts of the sizes in `rows` to `groups`, until no single move improves the balance much."""
     after = list(before)
 

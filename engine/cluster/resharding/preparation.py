@@ -3,7 +3,7 @@
 Co-located tables share their files. A shadow cannot be in the same file as its table, so a table whose target files are
 its current ones makes a *detour* through other files.
 
-`planning.py` decides which shards are retained, and `site/shadows.py` manages the files.
+`planner.py` decides which shards are retained, and `site/shadows.py` manages the files.
 """
 
 from __future__ import annotations
@@ -15,19 +15,19 @@ from ...catalog.codec import table_to_json
 from ...catalog.colocation import are_alike
 from ...catalog.definition import placements_for
 from ...catalog.model import KeyKind
-from ...catalog.resharding import Layout, Stage, Task, Trouble
+from ...catalog.resharding import Layout, Stage, Task, TaskProblem
 from ...commands.ddl.local_keys import without_local_keys
-from ...commands.ddl.user_types import written_out
+from ...commands.ddl.user_types import inline_user_types
 from ...errors import Error, NotSupportedError
 from ...transactions.distributed.steps import HOME
 from ...types import quote_identifier
 from ..distributed.connections.step_requests import DECISIONS
 from ..distributed.ddl.macros import share_macros
-from . import layouts, planning, tasks
+from . import layouts, planner, tasks
 
 if TYPE_CHECKING:
     from ...catalog.model import Catalog, Table
-    from .planning import Plan
+    from .planner import Plan
     from .sites import Sites
 
 
@@ -37,10 +37,10 @@ def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bo
     source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     _check_keys(source, wanted)
     layouts.check_unlinked(sites.context.gateway, source)
-    target = _beside_twin(catalog, wanted)
+    target = _colocate_with_match(catalog, wanted)
     # A retained shard has no second copy to go back to, and cannot change its schema.
     may_keep = not (reversible_s or wanted.is_bare or wanted.is_rewrite)
-    plan = planning.counted(sites, planning.described(sites, source, target), may_keep=may_keep)
+    plan = planner.with_row_counts(sites, planner.plan_from_schema(sites, source, target), may_keep=may_keep)
     first, files = source.tables[0], target.tables[0].placements
     needed = {file for shard, file in enumerate(files) if all(one.new != shard for one in plan.kept)}
     if not files or source.groups or not (first.is_reference or needed & set(first.placements)):
@@ -48,7 +48,7 @@ def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bo
     if first.is_reference:
         detour = _placed(target, ())
     else:
-        avoided = {*files, *first.placements, *catalog.hiding_files}
+        avoided = {*files, *first.placements, *catalog.reference_shadow_files}
         detour = _placed(source, placements_for(first.strategy, avoided=avoided))
     return replace(plan, target=detour, kept=()), True
 
@@ -75,7 +75,7 @@ def prepare(sites: Sites, task: Task) -> None:
             definitions=plan.definitions,
             is_detour=is_detour,
             progress=plan.progress,
-            trouble=Trouble(),
+            trouble=TaskProblem(),
         ),
     )
 
@@ -102,12 +102,12 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
     tables: list[Table] = []
     blueprints, kept = plan.shadows, {one.new: one.old for one in plan.kept}
     if site == HOME and not target.groups:
-        tables = [_at_home(plan, number) for number in range(len(blueprints))]
+        tables = [_local_shadow(plan, number) for number in range(len(blueprints))]
     elif site in plan.targets:
         kept = {}
-        tables = [_in_group(plan, number) for number in range(len(blueprints))]
+        tables = [_group_shadow(plan, number) for number in range(len(blueprints))]
         blueprints = tuple(
-            replace(one, columns_sql=written_out(gateway, one.columns_sql, is_columns=True))
+            replace(one, columns_sql=inline_user_types(gateway, one.columns_sql, is_columns=True))
             for one in blueprints
         )
         schemas = (f"CREATE SCHEMA IF NOT EXISTS {quote_identifier(table.schema)}" for table in tables)
@@ -124,7 +124,7 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
         sites.ask(site, "make", names, made, kept, [one.packed() for one in blueprints], site != HOME)
 
 
-def _in_group(plan: Plan, number: int) -> Table:
+def _group_shadow(plan: Plan, number: int) -> Table:
     table = plan.shadows[number].table
     if not plan.source.groups:  # The keys that span shards stay in the metadata group's catalog.
         is_kept = any(key.kind is KeyKind.PRIMARY for key in table.unique_keys)
@@ -134,7 +134,7 @@ def _in_group(plan: Plan, number: int) -> Table:
     return replace(table, strategy=plan.strategy_in_groups(number), placements=(), is_pinned=False)
 
 
-def _at_home(plan: Plan, number: int) -> Table:
+def _local_shadow(plan: Plan, number: int) -> Table:
     wanted, there = plan.target.tables[number], plan.shadows[number].table
     return replace(
         without_local_keys(plan.source.tables[number]),
@@ -147,7 +147,7 @@ def _at_home(plan: Plan, number: int) -> Table:
     )
 
 
-def _beside_twin(catalog: Catalog, wanted: Layout) -> Layout:
+def _colocate_with_match(catalog: Catalog, wanted: Layout) -> Layout:
     """Place a local layout in the files of another table with the same strategy, if there is one."""
     first, names = wanted.tables[0], {table.key for table in wanted.tables}
     if wanted.groups or first.placements or not first.shard_key:

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 _REFUSED = ("0A", "22", "42")
 """Errors of these SQLSTATE classes occur before a task is created."""
-_LOOK_S = 0.02
+_POLL_S = 0.02
 
 
 def replace_online(context: Context, statement: Statement) -> Result | None:
@@ -44,13 +44,13 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
     name = ".".join(map(quote_identifier, create.name))
     clauses = statement.text[create.clause.position - 1 : create.query_start]
     try:
-        told = context.run(f"ALTER TABLE {name} {clauses} NEW NOWAIT").fetchall()
+        task_rows = context.run(f"ALTER TABLE {name} {clauses} NEW NOWAIT").fetchall()
     except Error as error:
         error.position = None
         if error.sqlstate.startswith(_REFUSED):
             return None  # The regular path runs it, or reports the error at its position in the user's SQL.
         raise
-    if not told:
+    if not task_rows:
         return None
     context.notices.append(
         Notice(
@@ -58,7 +58,7 @@ def replace_online(context: Context, statement: Statement) -> Result | None:
             hint=f"Use ALTER TABLE {name} SHARD BY … to also keep keys, constraints, defaults and indexes.",
         )
     )
-    return created(_rows_of(context, told[0][0]))
+    return created(_rows_of(context, task_rows[0][0]))
 
 
 def _copies_itself(context: Context, create: CreateTable) -> bool:
@@ -85,18 +85,18 @@ def _concerns_triggers(context: Context, create: CreateTable) -> bool:
 def _rows_of(context: Context, task: int) -> int:
     """Wait until a task has switched, and return its row count. Canceling the statement cancels the task."""
     try:
-        _heed_lock_timeout(context, task)
+        _enforce_lock_timeout(context, task)
         rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
     except QueryCanceledError as error:
         interruption.renew()
-        with suppress(Error), interruption.undisturbed():  # This fails if the task has already switched.
+        with suppress(Error), interruption.uninterruptible():  # This fails if the task has already switched.
             context.run(f"CANCEL TASK {task} NOWAIT").close()
             error.hint = None
         raise
     return rows
 
 
-def _heed_lock_timeout(context: Context, number: int) -> None:
+def _enforce_lock_timeout(context: Context, number: int) -> None:
     """Wait until a task is decided, if `lock_timeout` is set. On a timeout, cancel it and raise LockTimeoutError."""
     timeout_s, free_at = context.connections.transactions.lock_timeout_s, time.monotonic()
     while timeout_s is not None:
@@ -120,5 +120,5 @@ def _heed_lock_timeout(context: Context, number: int) -> None:
                 detail=f"Task {number} was canceled: {task.trouble.message}",
                 hint="Retry the statement, or increase lock_timeout.",
             )
-        interruption.go_on()
-        time.sleep(_LOOK_S)
+        interruption.allow_cancel()
+        time.sleep(_POLL_S)

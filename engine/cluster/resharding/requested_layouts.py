@@ -19,7 +19,7 @@ from ...parser.resharding import Request, Verb
 from ...sharding import DirectoryStrategy, RangeStrategy
 from ...storage import duck
 from ...types import quote_identifier
-from ..distributed.ddl.placement import least_burdened, named_groups
+from ..distributed.ddl.placement import least_loaded, named_groups
 from . import clauses, layouts, parts
 
 if TYPE_CHECKING:
@@ -32,11 +32,11 @@ _SAMPLE_ROWS = 1001
 _WHICH = "Use SHOW SHARDS FROM the table to see the keys of each shard."
 
 
-def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
+def requested_layout(sites: Sites, request: Request, name: TableKey) -> Layout:
     """Return the layout requested for one table, including the tables that move with it. Raises errors.Error."""
     goes_alone = request.verb is Verb.ALTER and not request.cascades
     names = [name] if goes_alone else layouts.colocated_with(sites.context.gateway.catalog, name)
-    current = layouts.together(sites.context.gateway, names)
+    current = layouts.linked_layout(sites.context.gateway, names)
     match request.verb:
         case Verb.ALTER:
             return clauses.altered(sites, current, request.clause, is_new=request.is_new)
@@ -45,7 +45,7 @@ def wanted_by(sites: Sites, request: Request, name: TableKey) -> Layout:
         case Verb.MERGE:
             return _merged(current, *(_shard(current, number) for number in request.numbers))
         case Verb.MOVE:
-            mine = _parts_of(_over_groups(current), _shard(current, request.numbers[0]))
+            mine = _parts_of(_require_distributed(current), _shard(current, request.numbers[0]))
             return _with_parts_in(current, mine, _group(sites, request.clause))
         case Verb.MOVE_VALUES:
             return _with_values(sites, current, request)
@@ -75,11 +75,13 @@ def rebalanced(sites: Sites, name: TableKey | None) -> Iterator[Layout]:
     for table in catalog.listed_tables() if groups else ():
         if table.key in seen or name not in (None, table.key) or (table.is_pinned and name is None):
             continue
-        beside = layouts.colocated_with(catalog, table.key)
+        colocated = layouts.colocated_with(catalog, table.key)
         free = [
-            key for key in beside if key == name or not layouts.layout_of(catalog, [key]).tables[0].is_pinned
+            key
+            for key in colocated
+            if key == name or not layouts.layout_of(catalog, [key]).tables[0].is_pinned
         ]
-        current = _unpinned(layouts.together(gateway, free))
+        current = _unpinned(layouts.linked_layout(gateway, free))
         seen.update(one.key for one in current.tables)
         if current.groups:
             yield _evened(sites, current, groups)
@@ -105,7 +107,7 @@ def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
             return current
         return _unpinned(clauses.altered(sites, current, ShardClause(groups=tuple(groups))))
     if "hash" in strategy.kind:
-        return parts.with_strategy(current, strategy, parts.shared_out(current.groups, groups))
+        return parts.with_strategy(current, strategy, parts.balance_by_count(current.groups, groups))
     names, rows = [table.key for table in current.tables], [0] * strategy.shard_count
     whole = replace(current, groups=())
     for group in layouts.groups_in(current):
@@ -113,7 +115,7 @@ def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
             group, "count", names, [layouts.place_sql(whole, t) for t in whole.tables]
         ):
             rows[part] += count
-    wanted = parts.with_strategy(current, strategy, parts.evened(current.groups, groups, rows))
+    wanted = parts.with_strategy(current, strategy, parts.balance_by_rows(current.groups, groups, rows))
     idle = next((group for group in groups if group not in wanted.groups), None)
     largest = rows.index(max(rows))
     if (
@@ -216,7 +218,7 @@ def _group_of(layout: Layout, shard: int) -> str:
     return layouts.groups_in(layout)[shard] if layout.groups else ""
 
 
-def _over_groups(layout: Layout) -> Layout:
+def _require_distributed(layout: Layout) -> Layout:
     """Return `layout` if it is distributed. Raises OperationalError (55000) otherwise."""
     if not layout.groups:
         name = layout.tables[0].name
@@ -243,12 +245,12 @@ def _group(sites: Sites, clause: ShardClause) -> str:
 def _group_for_half(sites: Sites, current: Layout, shard: int, clause: ShardClause) -> str:
     """Return the group that receives half of a split shard, or "" if both halves stay."""
     if clause.groups or clause.nodes:
-        _over_groups(current)
+        _require_distributed(current)
         return _group(sites, clause)
     gateway = sites.context.gateway
     allowed = layouts.groups_in(current) if current.tables[0].is_pinned else usable_groups(gateway)
     others = [group for group in allowed if group != _group_of(current, shard)]
-    return least_burdened(gateway, others)[0] if current.groups and others else ""
+    return least_loaded(gateway, others)[0] if current.groups and others else ""
 
 
 def _bound(sites: Sites, layout: Layout, expressions: Sequence[str]) -> list[Value]:

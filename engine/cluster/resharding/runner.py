@@ -15,11 +15,11 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, cast
 
-from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, Trouble
+from ...catalog.resharding import UNDECIDED, Layout, Outcome, Stage, Task, TaskProblem
 from ...errors import Error, InternalError, NoShardError
 from ...gateway.services.sessions import Client
 from ...threads import join_canceling, start_thread
-from . import cutover, layouts, planning, preparation, tasks
+from . import cutover, layouts, planner, preparation, tasks
 from .mover import Mover
 from .protocol import rules
 from .site.routes import is_outdated
@@ -28,10 +28,10 @@ from .sites import Sites
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
-_LOOK_S = 0.02
+_POLL_S = 0.02
 _FOLLOW_S = 1.0
 """The old layout catches up at this interval while a task is reversible."""
-_PASSING = ("08", "40", "55", "57")
+_TRANSIENT = ("08", "40", "55", "57")
 """Errors of these SQLSTATE classes are transient, since other nodes and sessions cause them."""
 _TRIES = 5
 """Any other error is retried this many times in a row before the task fails."""
@@ -50,7 +50,7 @@ class Runners:
     def wake(self) -> None:
         """Start a thread for each unfinished task that has none, if this is the primary. Raises errors.Error."""
         with self._lock:
-            if self._closing.is_set() or not self._gateway.makes_changes:
+            if self._closing.is_set() or not self._gateway.accepts_writes:
                 return
             self._threads = {number: one for number, one in self._threads.items() if one[0].is_alive()}
             for task in self._gateway.catalog.resharding.unfinished:
@@ -91,7 +91,7 @@ class _Runner:
             while (task := self._task()) is not None:
                 try:
                     self._session.resume()  # Some steps use its connections without a statement.
-                    self._take_on(task)
+                    self._advance(task)
                     self._failures = self._faults = 0
                 except tasks.SteeredError:
                     continue
@@ -106,20 +106,20 @@ class _Runner:
         if self._task() is not None:
             tasks.log.info("task %d: %s", self._number, error.message)
             with suppress(Error):
-                self._after(error)
+                self._record_failure(error)
             self._closing.wait(min(0.05 * 2 ** min(self._failures, 30), 2.0))
             self._failures = min(self._failures + 1, 2 * _TRIES)
 
     def _task(self) -> Task | None:
         """Return the task's current state, or None if this thread should stop."""
         task = self._gateway.catalog.resharding.task(self._number)
-        is_ours = not self._closing.is_set() and self._gateway.makes_changes
+        is_ours = not self._closing.is_set() and self._gateway.accepts_writes
         return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
 
-    def _take_on(self, task: Task) -> None:
+    def _advance(self, task: Task) -> None:
         match task.stage:
             case Stage.PLANNING if task.is_paused or self._has_to_queue(task):
-                self._closing.wait(_LOOK_S)
+                self._closing.wait(_POLL_S)
             case Stage.PLANNING:
                 preparation.prepare(self._sites, task)
             case Stage.SWITCHING:
@@ -147,13 +147,13 @@ class _Runner:
         sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
         sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
         source = layouts.layout_of(self._gateway.catalog, task.names)
-        plan = planning.described(sites, source, task.target)
+        plan = planner.plan_from_schema(sites, source, task.target)
         plan = replace(plan, kept=() if is_back else task.kept, progress=task.progress)
         mover: Mover = Mover(sites, task, plan, lambda duration_s: self._rest(mover.task, duration_s))
         mover.carry_out(rules.claim(mover.move))  # Even a paused task may have left fences.
         while self._rest(task, 0.0, may_be_paused=True).is_paused:
-            self._closing.wait(10 * _LOOK_S)
-        cutover.check_definitions(sites, task, plan)
+            self._closing.wait(10 * _POLL_S)
+        cutover.check_schema(sites, task, plan)
         if task.stage is Stage.COPYING:
             mover.fill()
         elif is_back:
@@ -161,7 +161,7 @@ class _Runner:
             self._idle(mover, _FOLLOW_S)
         mover.carry_out(rules.catch_up(mover.move))
         while is_back and not self._idle(mover, _FOLLOW_S):
-            cutover.check_definitions(sites, task, plan)
+            cutover.check_schema(sites, task, plan)
             with mover.throttled():
                 mover.carry_out(rules.follow(mover.move))
             self._failures = self._faults = 0
@@ -171,7 +171,7 @@ class _Runner:
         """Wait for up to `duration_s`, and return whether a reversal has been requested."""
         ends_at = time.monotonic() + duration_s
         while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:
-            self._closing.wait(5 * _LOOK_S)
+            self._closing.wait(5 * _POLL_S)
         mover.task = now
         return now.is_reversing
 
@@ -186,28 +186,28 @@ class _Runner:
                 raise tasks.SteeredError
             if time.monotonic() >= ends_at or now.is_reversing > task.is_reversing:
                 return now
-            self._closing.wait(min(5 * _LOOK_S, ends_at - time.monotonic()))
+            self._closing.wait(min(5 * _POLL_S, ends_at - time.monotonic()))
 
-    def _after(self, error: Error) -> None:
+    def _record_failure(self, error: Error) -> None:
         """Update the task after a failed attempt, to retry, replan, pause or fail it. Raises errors.Error."""
         task = self._task()
         if task is None:
             return
-        trouble = Trouble(error.message, error.sqlstate, error.hint or "")
+        trouble = TaskProblem(error.message, error.sqlstate, error.hint or "")
         is_certain = error.sqlstate in (NoShardError.sqlstate, "0A000")
-        will_pass = error.sqlstate.startswith(_PASSING)
-        if not will_pass:
+        is_transient = error.sqlstate.startswith(_TRANSIENT)
+        if not is_transient:
             self._faults += 1
-            will_pass = self._faults <= _TRIES and not is_certain
-        changes: dict[str, Any] = {"trouble": Trouble(error.message)}
+            is_transient = self._faults <= _TRIES and not is_certain
+        changes: dict[str, Any] = {"trouble": TaskProblem(error.message)}
         if task.stage in UNDECIDED and is_outdated(error):
             changes = {"stage": Stage.PLANNING}
-        elif task.stage in UNDECIDED and not will_pass:
+        elif task.stage in UNDECIDED and not is_transient:
             changes = {"stage": Stage.CLEANING, "outcome": Outcome.FAILED, "trouble": trouble}
         elif task.stage is Stage.REVERSIBLE and (is_outdated(error) or error.sqlstate in ("42P01", "0A000")):
-            gone = Trouble("the old layout was discarded because of a schema change", "55000")
+            gone = TaskProblem("the old layout was discarded because of a schema change", "55000")
             changes = {"stage": Stage.CLEANING, "is_reversing": False, "trouble": gone}
-        elif task.stage is Stage.REVERSIBLE and not will_pass:
+        elif task.stage is Stage.REVERSIBLE and not is_transient:
             changes = {"is_paused": True, "is_reversing": False, "trouble": trouble}
         tasks.update(self._gateway, task, lambda now: replace(now, **changes))
 
@@ -226,5 +226,5 @@ def _cleaned(task: Task) -> Task:
     task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
     if task.outcome is Outcome.OPEN:
         return replace(task, stage=Stage.PLANNING)
-    trouble = task.trouble if task.trouble.sqlstate else Trouble()
+    trouble = task.trouble if task.trouble.sqlstate else TaskProblem()
     return replace(task, stage=Stage.ENDED, wanted=Layout(), trouble=trouble, is_paused=False)

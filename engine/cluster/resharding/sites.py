@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from ...types import Parameters
 
 _LATELY_S = 2.0
-_ROOM_SHARE = 0.25
+_MIN_IDLE_SHARE = 0.25
 """If less than this share of a machine's CPU is idle, statements have to wait for it."""
 
 
@@ -43,7 +43,7 @@ class Sites:
         self._elsewhere_s = 0.0
 
     @property
-    def are_needed(self) -> bool:
+    def are_busy(self) -> bool:
         """Return whether sites have recently reported both active clients and a shortage of CPU."""
         return time.monotonic() < min(self._at_work_until, max(self._crowded_until.values(), default=0.0))
 
@@ -58,13 +58,13 @@ class Sites:
         if site == HOME and not self.task:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
         request = [packed((name, self.task, self.epoch, *arguments))]
-        ((told,),) = self.execute(site, STEP, request).fetchall()
-        answer, worked_s, is_at_work, idle_share = read_value(told, 0)[0]
+        ((reply,),) = self.execute(site, STEP, request).fetchall()
+        answer, worked_s, is_at_work, idle_share = read_value(reply, 0)[0]
         self._elsewhere_s += 0.0 if site == HOME else worked_s
         until = time.monotonic() + _LATELY_S
         if is_at_work:
             self._at_work_until = until
-        self._crowded_until[site] = until if idle_share < _ROOM_SHARE else 0.0
+        self._crowded_until[site] = until if idle_share < _MIN_IDLE_SHARE else 0.0
         return answer
 
     def execute(self, site: str, sql: str, parameters: Parameters = None) -> Result:

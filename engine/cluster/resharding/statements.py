@@ -29,8 +29,8 @@ from ...errors import (
     QueryCanceledError,
 )
 from ...executor.remote.read_consistency import catch_up
-from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb
-from . import clauses, layouts, legacy_tables, planning, preparation, requested_layouts, tasks
+from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
+from . import clauses, layouts, legacy_tables, planner, preparation, requested_layouts, tasks
 from .runner import Runners
 from .site.requests import serve
 from .site.shadows import changing_catalog
@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 REVERSIBLE_MS = 3_600_000
 """By default, the old layout is kept for this long after a change of the shard key or strategy."""
-_LOOK_S = 0.02
+_POLL_S = 0.02
 _ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, "42": ProgrammingError}
 """This maps the SQLSTATE class of a failed task to the exception to raise."""
 
@@ -68,12 +68,12 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
         rows = _wait(context, statement, request)
     elif not request.is_check and context.connections.transactions.default_read_only:
         raise OperationalError(f"cannot execute {request.verb} in a read-only transaction", sqlstate="25006")
-    elif request.verb in OF_TASKS:
-        tasks.steer(context.gateway, request.numbers[0], request.verb)
+    elif request.verb in TASK_VERBS:
+        tasks.control(context.gateway, request.numbers[0], request.verb)
         rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
     else:
         rows = _enter(context, request)
-    return rows_result(COLUMNS, rows, "ALTER TABLE" if request.verb in OF_ALTER else request.verb.value)
+    return rows_result(COLUMNS, rows, "ALTER TABLE" if request.verb in ALTER_VERBS else request.verb.value)
 
 
 def _enter(context: Context, request: Request) -> list[Row]:
@@ -86,20 +86,20 @@ def _enter(context: Context, request: Request) -> list[Row]:
         if request.is_check:
             progress = preparation.planned(sites, wanted, reversible_s)[0].progress
             rows.append(
-                _told(
+                _result_row(
                     None,
                     [table.key for table in wanted.tables],
                     layouts.clause(wanted),
                     progress,
-                    planning.estimated_s(progress),
+                    planner.estimated_s(progress),
                 )
             )
         elif wanted.is_rewrite and wanted.tables[0].is_reference:
             legacy_tables.rewrite_reference(sites, wanted)
-            rows.append(_told(None, [wanted.tables[0].key], layouts.clause(wanted), None, None))
+            rows.append(_result_row(None, [wanted.tables[0].key], layouts.clause(wanted), None, None))
         else:
-            rows.append(_row(tasks.enter(gateway, wanted, reversible_s)))
-            _tell_left_behind(context, wanted)
+            rows.append(_row(tasks.register(gateway, wanted, reversible_s)))
+            _warn_of_lost_colocation(context, wanted)
             gateway.shared(Runners).wake()
     return rows
 
@@ -116,8 +116,8 @@ def _wanted(sites: Sites, request: Request) -> list[Layout]:
         return legacy_tables.legacy_layouts(sites, name)
     if name is None or request.verb is Verb.REBALANCE:
         return _rebalanced(sites, name)
-    wanted = requested_layouts.wanted_by(sites, request, name)
-    if not _is_so(context.gateway, wanted):
+    wanted = requested_layouts.requested_layout(sites, request, name)
+    if not _has_layout(context.gateway, wanted):
         return [clauses.movable(sites, wanted)]
     if request.is_new:
         return []
@@ -133,7 +133,7 @@ def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
     for wanted in requested_layouts.rebalanced(sites, name):
         try:
             tasks.check_idle(gateway.catalog.resharding, [table.key for table in wanted.tables])
-            if not _is_so(gateway, wanted):
+            if not _has_layout(gateway, wanted):
                 found.append(clauses.movable(sites, wanted))
         except (NotSupportedError, OperationalError) as error:
             if error.sqlstate not in ("0A000", "55006"):
@@ -142,7 +142,7 @@ def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
     return found
 
 
-def _is_so(gateway: Gateway, wanted: Layout) -> bool:
+def _has_layout(gateway: Gateway, wanted: Layout) -> bool:
     current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
     return layouts.is_same(wanted, current) and not wanted.group_shards
 
@@ -191,7 +191,7 @@ def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layou
         return 0.0
     usual_ms = 0 if layouts.has_same_key(current, wanted) else REVERSIBLE_MS
     asked_ms = usual_ms if request.reversible_ms is None else request.reversible_ms
-    if asked_ms and current.groups and not planning.described(sites, current, wanted).is_uniform:
+    if asked_ms and current.groups and not planner.plan_from_schema(sites, current, wanted).is_uniform:
         why = (
             f'cannot keep the old layout of table "{current.tables[0].name}" because its replication groups have '
             "different numbers of shards"
@@ -204,7 +204,7 @@ def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layou
     return asked_ms / 1000
 
 
-def _tell_left_behind(context: Context, wanted: Layout) -> None:
+def _warn_of_lost_colocation(context: Context, wanted: Layout) -> None:
     names = [table.key for table in wanted.tables]
     left = [name for name in layouts.colocated_with(context.gateway.catalog, names[0]) if name not in names]
     if left and not wanted.is_rewrite:
@@ -220,18 +220,18 @@ def _tell_left_behind(context: Context, wanted: Layout) -> None:
 def _wait(context: Context, statement: Statement, request: Request) -> list[Row]:
     if request.verb is Verb.WAIT:
         catch_up(context)
-        told = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
+        rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
     else:
-        told = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()
+        rows = context.run(f"{statement.text[: request.end]} NOWAIT").fetchall()
         if request.verb in (Verb.PAUSE, Verb.RESUME):
-            return told
+            return rows
     return [
-        row if row[0] is None else _row(_checked(_settled(context.gateway, row[0]), request.verb))
-        for row in told
+        row if row[0] is None else _row(_checked(_wait_for_task(context.gateway, row[0]), request.verb))
+        for row in rows
     ]
 
 
-def _settled(gateway: Gateway, number: int) -> Task:
+def _wait_for_task(gateway: Gateway, number: int) -> Task:
     """Wait until a task has ended or is idle and reversible, and return it. Raises QueryCanceledError."""
     while True:
         resharding = gateway.catalog.resharding
@@ -240,14 +240,14 @@ def _settled(gateway: Gateway, number: int) -> Task:
             if task.stage is Stage.ENDED or (task.stage is Stage.REVERSIBLE and not task.is_reversing):
                 return task
         try:
-            interruption.go_on()
+            interruption.allow_cancel()
         except QueryCanceledError as error:
             error.hint = (
                 f"Task {number} is still running. Use WAIT FOR TASK {number} to wait for it, or CANCEL TASK "
                 f"{number} to cancel it."
             )
             raise
-        time.sleep(_LOOK_S)
+        time.sleep(_POLL_S)
 
 
 def _checked(task: Task, verb: Verb) -> Task:
@@ -270,15 +270,15 @@ def _row(task: Task) -> Row:
     has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
     taken_s = round(task.switched_at - task.begun_at, 1) if has_switched else None
     progress = None if task.stage is Stage.PLANNING else task.progress
-    return _told(task.number, task.names, task.clause, progress, taken_s)
+    return _result_row(task.number, task.names, task.clause, progress, taken_s)
 
 
-def _told(
+def _result_row(
     number: int | None,
     names: Sequence[TableKey],
     clause: str,
     progress: Progress | None,
     taken_s: float | None,
 ) -> Row:
-    figures = (None,) * 3 if progress is None else (progress.rows, progress.rows_moved, progress.bytes)
-    return (number, shown_names(names), clause, *figures, taken_s)
+    amounts = (None,) * 3 if progress is None else (progress.rows, progress.rows_moved, progress.bytes)
+    return (number, shown_names(names), clause, *amounts, taken_s)

@@ -12,7 +12,7 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ...catalog.resharding import UNDECIDED, Layout, Outcome, Resharding, Stage, Task, Trouble
+from ...catalog.resharding import UNDECIDED, Layout, Outcome, Resharding, Stage, Task, TaskProblem
 from ...errors import OperationalError, ProgrammingError
 from ...parser.resharding import Verb
 from . import layouts
@@ -44,7 +44,7 @@ def find(resharding: Resharding, number: int) -> Task:
     return task
 
 
-def enter(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
+def register(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
     """Register a new task, and confirm any reversible tasks on the same tables. Raises errors.Error."""
     names = tuple(table.key for table in wanted.tables)
 
@@ -104,29 +104,29 @@ def next_epoch(gateway: Gateway) -> int:
         return gateway.catalog.resharding.epoch
 
 
-def steer(gateway: Gateway, number: int, verb: Verb) -> None:
+def control(gateway: Gateway, number: int, verb: Verb) -> None:
     """Pause, resume, cancel, confirm or reverse a task.
 
     Raises errors.Error; OperationalError (55000) at the wrong stage.
     """
-    amend(gateway, lambda resharding: resharding.with_task(_steered(find(resharding, number), verb)))
+    amend(gateway, lambda resharding: resharding.with_task(_after_command(find(resharding, number), verb)))
 
 
-def _steered(task: Task, verb: Verb) -> Task:
+def _after_command(task: Task, verb: Verb) -> Task:
     is_undecided, is_reversible = task.stage in UNDECIDED, task.stage is Stage.REVERSIBLE
     match verb:
         case Verb.PAUSE | Verb.RESUME if is_undecided or is_reversible:
-            return replace(task, is_paused=verb is Verb.PAUSE, trouble=Trouble())
+            return replace(task, is_paused=verb is Verb.PAUSE, trouble=TaskProblem())
         case Verb.CANCEL if is_undecided or (task.stage is Stage.CLEANING and task.outcome is Outcome.OPEN):
-            return replace(task, stage=Stage.CLEANING, outcome=Outcome.CANCELLED, trouble=Trouble())
+            return replace(task, stage=Stage.CLEANING, outcome=Outcome.CANCELLED, trouble=TaskProblem())
         case Verb.CANCEL if is_reversible and task.is_reversing:
-            return replace(task, is_reversing=False, trouble=Trouble())
+            return replace(task, is_reversing=False, trouble=TaskProblem())
         case Verb.CONFIRM if is_reversible:
             return _confirmed(task)
         case Verb.CONFIRM if task.outcome is Outcome.DONE and task.stage is not Stage.SWITCHING:
             return task
         case Verb.REVERSE if is_reversible:
-            return replace(task, is_reversing=True, is_paused=False, trouble=Trouble())
+            return replace(task, is_reversing=True, is_paused=False, trouble=TaskProblem())
     if is_reversible:
         hint = (
             f"The task has switched to the new layout. Use REVERSE TASK {task.number} to go back, or CONFIRM "
@@ -145,4 +145,4 @@ def _steered(task: Task, verb: Verb) -> Task:
 
 
 def _confirmed(task: Task) -> Task:
-    return replace(task, stage=Stage.CLEANING, is_reversing=False, trouble=Trouble())
+    return replace(task, stage=Stage.CLEANING, is_reversing=False, trouble=TaskProblem())

@@ -1,9 +1,9 @@
 """DDL for tables, indexes, sequences, views and other objects, applied atomically across shards.
 
 `change_shards()` (`shard_changes.py`) changes all shards of a table or none. Where DuckDB rejects an `ALTER`,
-`table_rebuild.py` rebuilds the table. Foreign keys (`kept_keys.py`), unique keys (`unique_keys.py`, `local_keys.py`)
-and indexes (`catalog_indexes.py`) exist only in the catalog, except for the local keys and the indexes of legacy
-tables.
+`table_rebuild.py` rebuilds the table. Foreign keys (`catalog_foreign_keys.py`), unique keys (`unique_keys.py`,
+`local_keys.py`) and indexes (`catalog_indexes.py`) exist only in the catalog, except for the local keys and the indexes
+of legacy tables.
 
 Crash safety:
 

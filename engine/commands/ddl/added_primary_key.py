@@ -14,7 +14,7 @@ from ...gateway.shards.definitions import children_of, indexes_of, keys_of, text
 from ...parser.alter import Action, Alteration
 from ...parser.clauses import parse_create_table
 from ...parser.constraints import unique_keys_in
-from ...parser.sequences import draws
+from ...parser.sequences import may_advance_sequence
 from ...sharding import SpreadStrategy
 from .tables import rebuild_table
 
@@ -45,12 +45,12 @@ def add_primary_key(
 
 def _columns(gateway: Gateway, table: Table) -> str | None:
     """Return the table's parenthesized column list, or None if that is not enough to recreate the table."""
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         text, indexes = text_of(connection, table), indexes_of(connection, table)
     if text is None or indexes or table.indexes:
         return None
     columns = parse_create_table(text.rstrip().rstrip(";")).columns_sql
-    return None if draws(columns) or "GENERATED" in columns.upper() else columns
+    return None if may_advance_sequence(columns) or "GENERATED" in columns.upper() else columns
 
 
 def _has_foreign_keys(gateway: Gateway, table: Table) -> bool:

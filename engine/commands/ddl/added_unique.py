@@ -10,7 +10,7 @@ and recreates them afterwards.
 from __future__ import annotations
 
 from ...catalog.model import Table
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.shards.names import shard_table
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
@@ -26,7 +26,7 @@ class AddedUnique:
     clause: UniqueClause
     adds_column: bool
 
-    def on_shard(self, number: int, statement: Composed) -> list[Composed]:
+    def on_shard(self, number: int, statement: ComposedSql) -> list[ComposedSql]:
         """Return the statements that add the key to a shard as an index.
 
         `statement` is the user's ALTER for that shard.
@@ -36,7 +36,7 @@ class AddedUnique:
         index = (
             f"CREATE UNIQUE INDEX {quote_identifier(name)} ON {shard_table(self.table, number)} ({columns})"
         )
-        made = Composed(((index, None),))
+        made = ComposedSql(((index, None),))
         return [_without(statement, self.clause), made] if self.adds_column else [made]
 
 
@@ -46,7 +46,7 @@ def added_unique(table: Table, alteration: Alteration) -> AddedUnique | None:
     return None if clause is None else AddedUnique(table, clause, alteration.action is Action.ADD_COLUMN)
 
 
-def _without(statement: Composed, clause: UniqueClause) -> Composed:
+def _without(statement: ComposedSql, clause: UniqueClause) -> ComposedSql:
     """Return `statement` with the text of `clause` removed."""
     pieces: list[tuple[str, int | None]] = []
     for text, offset in statement.pieces:
@@ -55,4 +55,4 @@ def _without(statement: Composed, clause: UniqueClause) -> Composed:
             pieces.append((text[clause.end - offset :], clause.end))
         else:
             pieces.append((text, offset))
-    return Composed(tuple(pieces))
+    return ComposedSql(tuple(pieces))

@@ -16,9 +16,9 @@ from ...catalog.model import Catalog, Definition, KeyKind, Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...gateway.collations import Collations
-from ...gateway.composed import Composed, execute
+from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections
-from ...gateway.fixed_names import KnownNames, mentioning
+from ...gateway.fixed_names import KnownNames, parse_definitions
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.names import check_name, full_type_names
@@ -32,7 +32,7 @@ from ...parser.alter import OPTION_ACTIONS, Action, Alteration, parse_alter
 from ...parser.clauses import parse_replication, parse_sort_change
 from ...parser.declared_types import as_duckdb
 from ...parser.names import folded
-from ...parser.sequences import draws, on_shards
+from ...parser.sequences import may_advance_sequence, on_shards
 from ...parser.statement import Statement
 from ...parser.target import find_target
 from ...sharding import KeyColumn
@@ -41,6 +41,7 @@ from ...types import INTEGER_TYPES, Column, quote_identifier
 from .added_primary_key import add_primary_key
 from .added_unique import added_unique
 from .altered_keys import AlteredKeys, alter_constraint, altered_keys
+from .catalog_foreign_keys import with_column_renamed, with_table_renamed
 from .catalog_indexes import with_indexes_rebound
 from .constraint_names import names_after, with_keys_in_place
 from .conversions import with_checked_conversion
@@ -49,7 +50,6 @@ from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to
 from .index_detachment import change_indexed
 from .indexes import drop_index
-from .kept_keys import with_column_renamed, with_table_renamed
 from .local_keys import with_default_names
 from .objects import run_and_publish
 from .replication_mode import set_mode
@@ -160,7 +160,7 @@ def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
 def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -> None:
     """Alter a distributed table. If keys change too, the coordinator has wrapped these steps in a transaction."""
     gateway = context.gateway
-    if keys.dropped and (table.kept_keys or keys_to(gateway.catalog, table)):
+    if keys.dropped and (table.enforced_keys or keys_to(gateway.catalog, table)):
         gateway.views.publish(keys.before(gateway.catalog, table))
     alter_in_groups(context, table, sql)
     if (altered := gateway.catalog.listed_table(*table.key)) is not None:
@@ -223,7 +223,7 @@ def _alter_shards(
         unique=unique,
         rebuild=lambda: rebuilt(gateway, table, alteration),
     )
-    gateway.views.show_since(before)
+    gateway.views.refresh_since(before)
 
 
 def _retyped_column(before: Table, after: Table) -> str | None:
@@ -234,14 +234,14 @@ def _retyped_column(before: Table, after: Table) -> str | None:
     )
 
 
-def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> Composed:
+def _on_shard(gateway: Gateway, sql: str, table: Table, number: int) -> ComposedSql:
     """Return the user's SQL with the table's name replaced by that of one of its shards."""
     _, start, end = find_target(sql) or ((), 0, 0)
-    behind = sql[end:]
-    there = full_type_names(gateway, on_shards(behind))
+    rest = sql[end:]
+    there = full_type_names(gateway, on_shards(rest))
     # Error positions in rewritten SQL would not match the user's text.
-    tail = (behind, end) if there == behind else (there, None)
-    return Composed(((sql[:start], 0), (shard_table(table, number), None), tail))
+    tail = (rest, end) if there == rest else (there, None)
+    return ComposedSql(((sql[:start], 0), (shard_table(table, number), None), tail))
 
 
 def _rename_table(
@@ -249,7 +249,7 @@ def _rename_table(
     connections: SessionConnections,
     table: Table,
     name: str,
-    statements: dict[int, list[Composed]],
+    statements: dict[int, list[ComposedSql]],
 ) -> None:
     renamed = with_default_names(replace(table, name=name))
     if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
@@ -265,7 +265,7 @@ def _rename_table(
     before = gateway.catalog.version
     change_indexed(gateway, connections, table, statements, catalog_after, name=name)
     gateway.views.hide(table)
-    gateway.views.show_since(before)
+    gateway.views.refresh_since(before)
 
 
 def keeps_type(table: Table, alteration: Alteration) -> bool:
@@ -306,7 +306,7 @@ def with_columns(
 
 def _check_draws(connections: SessionConnections, alteration: Alteration) -> None:
     """Refuse an ALTER TABLE that names a sequence, unless it sets a default from one that exists."""
-    if not draws(sql := alteration.text):
+    if not may_advance_sequence(sql := alteration.text):
         return
     if alteration.action is not Action.SET_DEFAULT or not alteration.expression:
         raise NotSupportedError(
@@ -314,7 +314,7 @@ def _check_draws(connections: SessionConnections, alteration: Alteration) -> Non
             hint="Add the column without the default, then use ALTER … SET DEFAULT nextval(…) for new rows.",
         )
     start = alteration.expression[0].start
-    bound = Composed((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
+    bound = ComposedSql((("EXPLAIN SELECT (", None), (sql[start:], start), ("\n)", None)))
     execute(connections.gateway, bound)
 
 
@@ -368,7 +368,7 @@ def _alter_other(
             connection, f"DROP VIEW {HOME}.{quote_identifier(view.schema)}.{quote_identifier(new_name)}"
         )
         catalog = _with_view_renamed(gateway.catalog, view, renamed)
-        (known,) = mentioning(connection, [renamed])
+        (known,) = parse_definitions(connection, [renamed])
         make_definition(connection, KnownNames.of(catalog), known, catalog.comments)
         return catalog
 

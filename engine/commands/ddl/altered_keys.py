@@ -4,8 +4,8 @@
     ADD [COLUMN] name type REFERENCES | UNIQUE | PRIMARY KEY …   RENAME CONSTRAINT c TO d
     DROP, TYPE and DROP NOT NULL of columns that a key names
 
-Existing rows are validated when a key is added or one of its columns changes type. `kept_keys.py` and `unique_keys.py`
-define the keys, and `alter.py` does the rest of the alteration.
+Existing rows are validated when a key is added or one of its columns changes type. `catalog_foreign_keys.py` and
+`unique_keys.py` define the keys, and `alter.py` does the rest of the alteration.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from dataclasses import replace
 from ...catalog.model import Catalog, ForeignKey, KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
-from ...gateway.constraints.checks import check_link, check_unique
-from ...gateway.constraints.enforced_keys import columns_in, link_of, unique_of
+from ...gateway.constraints.checks import check_foreign_key, check_unique
+from ...gateway.constraints.enforced_keys import bind_foreign_key, bind_unique_key, columns_in
 from ...gateway.constraints.finder import Finder
 from ...gateway.gateway import Gateway
 from ...gateway.shards.declarations import listed_name
-from ...gateway.shards.definitions import constraint_called, constraints_of, defaults_and_generated, keys_of
+from ...gateway.shards.definitions import constraints_of, defaults_and_generated, find_constraint, keys_of
 from ...gateway.shards.names import shard_table, user_table
 from ...gateway.shards.stub_tables import defining_table
 from ...lazy import dataclass
@@ -32,15 +32,22 @@ from ...parser.constraints import ForeignKeyClause, UniqueClause, foreign_keys_i
 from ...parser.edits import blanked
 from ...parser.lexer import Lexeme
 from ...types import quote_identifier
+from .catalog_foreign_keys import check_types, with_keys
 from .catalog_indexes import check_local_index, uses_column, with_index_for, without_catalog_index
 from .distributed_tables import alter_in_groups
 from .foreign_keys import keys_to, without_keys_on
 from .index_detachment import change_indexed
 from .indexes import drop_unique_index
-from .kept_keys import check_types, with_keys
 from .local_keys import with_name
 from .shard_changes import Writers
-from .unique_keys import check_constraint, free_name, is_global, is_kept, with_constraints, without_key
+from .unique_keys import (
+    belongs_in_catalog,
+    check_constraint,
+    free_name,
+    is_global,
+    with_constraints,
+    without_key,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,8 +102,8 @@ class AlteredKeys:
         if not (self.foreign or self.unique or self.retyped):
             return table
         finder = Finder(gateway, connections, writers)
-        with gateway.asking(about_rows=False) as beside:
-            connection = beside if writers is None else writers[table.placements[0]].connection
+        with gateway.internal_connection(about_rows=False) as reader:
+            connection = reader if writers is None else writers[table.placements[0]].connection
             taken = [one.name for one in constraints_of(connection, table)]
             if self.unique:
                 _check_stored(self.unique, defaults_and_generated(connection, defining_table(table))[1])
@@ -110,7 +117,7 @@ class AlteredKeys:
             for key in changed.unique_keys:
                 is_affected = key not in table.unique_keys or self.retyped in columns_in(table, key)
                 if not self._check_retyped(gateway, changed, key, writers) and is_affected:
-                    check_unique(finder, unique_of(gateway, changed, key, connection))
+                    check_unique(finder, bind_unique_key(gateway, changed, key, connection))
         for foreign in changed.foreign_keys:
             parent = (
                 changed if foreign.parent_key == table.key else gateway.catalog.table_of(foreign.parent_key)
@@ -167,7 +174,7 @@ def _of_added(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
     if alteration.action is Action.ADD_CONSTRAINT:
         return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
     foreign, all_unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
-    unique = [clause for clause in all_unique if is_kept(table, clause)]
+    unique = [clause for clause in all_unique if belongs_in_catalog(table, clause)]
     spans = [(clause.start, clause.end) for clause in foreign] + [
         (clause.start, clause.end) for clause in unique
     ]
@@ -186,13 +193,13 @@ def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
     foreign, unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
     if unique and unique[0].is_primary:
         _check_has_no_primary(table)
-    if not foreign and not (unique and is_kept(table, unique[0])):
+    if not foreign and not (unique and belongs_in_catalog(table, unique[0])):
         return False
     end = foreign[0].end if foreign else unique[0].end
-    behind = [lexeme for lexeme in item if lexeme.start >= end and lexeme.text != ";"]
-    if behind and not (foreign and [lexeme.upper for lexeme in behind] == ["NOT", "VALID"]):
+    trailing = [lexeme for lexeme in item if lexeme.start >= end and lexeme.text != ";"]
+    if trailing and not (foreign and [lexeme.upper for lexeme in trailing] == ["NOT", "VALID"]):
         raise ProgrammingError(
-            f'syntax error at or near "{behind[0].text}"', sqlstate="42601", position=behind[0].start + 1
+            f'syntax error at or near "{trailing[0].text}"', sqlstate="42601", position=trailing[0].start + 1
         )
     changed = AlteredKeys(foreign, unique).after(context.gateway, context.connections, table, None)
     required = () if table.primary_key else changed.primary_key
@@ -210,13 +217,13 @@ def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence
         return
     statements = {
         home: [
-            Composed(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in actions
+            ComposedSql(((f"ALTER TABLE {shard_table(table, number)} {action}", None),)) for action in actions
         ]
         for number, home in enumerate(table.placements)
     }
     before = gateway.catalog.version
     change_indexed(gateway, context.connections, table, statements, lambda _: replace(catalog, pending=None))
-    gateway.views.show_since(before)
+    gateway.views.refresh_since(before)
 
 
 def _key_called(table: Table, name: str) -> UniqueKey | None:
@@ -247,8 +254,8 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
         catalog = catalog.with_table(without_key(catalog.table_of(table.key), key))
         _publish(context, table, catalog, key.implied_not_null, "DROP NOT NULL")
         return True
-    with gateway.asking() as connection:
-        found = constraint_called(connection, table, name)
+    with gateway.internal_connection() as connection:
+        found = find_constraint(connection, table, name)
     if found is not None:
         catalog = unneeded(found.columns) if found.kind in ("PRIMARY KEY", "UNIQUE") else gateway.catalog
         if catalog is not gateway.catalog:
@@ -260,7 +267,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
 
 
 def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         names = [one.name for one in constraints_of(connection, table)]
     after = free_name(table, new_name, "", names)
 
@@ -277,7 +284,7 @@ def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
     )
     if changed == table:
         raise _missing(table, before)
-    if table.is_distributed and changed.kept_keys == table.kept_keys:
+    if table.is_distributed and changed.enforced_keys == table.enforced_keys:
         return False  # The groups have this constraint.
     gateway.views.publish(gateway.catalog.with_table(changed))
     return True
@@ -285,7 +292,7 @@ def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
 
 def _check_foreign(finder: Finder, child: Table, key: ForeignKey, parent: Table) -> None:
     check_types(child, key, parent)
-    check_link(finder, link_of(finder.gateway, child, key, parent))
+    check_foreign_key(finder, bind_foreign_key(finder.gateway, child, key, parent))
 
 
 def _check_has_no_primary(table: Table) -> None:

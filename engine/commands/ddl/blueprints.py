@@ -19,12 +19,12 @@ from ...gateway.shards.names import schema_on, table_on
 from ...gateway.shards.shapes import shape_on
 from ...lazy import dataclass
 from ...parser.collations import collations_in
-from ...parser.constraints import behind_name, is_of_table, items_of, unique_keys_in
+from ...parser.constraints import is_table_constraint, items_of, text_after_name, unique_keys_in
 from ...parser.lexer import significant
 from ...parser.sequences import at_gateway, from_groups
 from ...types import quote_identifier, quote_string
 from .catalog_indexes import with_catalog_index
-from .constraint_names import some_names
+from .constraint_names import stored_names
 from .local_keys import with_bare_shards, without_local_keys
 from .shape import column_list
 
@@ -110,13 +110,13 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
     text = text_of(connection, table)
     if text is None:
         raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
-    columns_sql = behind_name(text, "TABLE")
+    columns_sql = text_after_name(text, "TABLE")
     shape: Shape = shape_on(connection, table)
     indexes = sorted(indexes_of(connection, table), key=lambda index: index.name)
     return Blueprint(
         table,
         columns_sql,
-        tuple((one.name, one.is_unique, behind_name(one.sql, "ON"), one.comment) for one in indexes),
+        tuple((one.name, one.is_unique, text_after_name(one.sql, "ON"), one.comment) for one in indexes),
         tuple(sorted(comments_of(connection, table).items())),
         shape.keys,
         shape.generated,
@@ -149,8 +149,8 @@ def _names_in_order(connection: duck.Connection, table: Table, columns_sql: str)
     """Return the given names of the constraints in the order of DuckDB's text, which has the inline keys first."""
     left, names = declared_constraints(connection, table), []
     for item in items_of(significant(columns_sql)[:-1]):
-        for clause in () if is_of_table(item) else unique_keys_in(item):
+        for clause in () if is_table_constraint(item) else unique_keys_in(item):
             wanted = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, clause.columns
             at = next(at for at, (one, _) in enumerate(left) if (one.kind, one.columns) == wanted)
             names.append(left.pop(at)[1])
-    return some_names([*names, *(name for _, name in left)])
+    return stored_names([*names, *(name for _, name in left)])

@@ -10,28 +10,28 @@ from dataclasses import replace
 from ...catalog.declarations import LocalDeclaration, TableIndex
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import InternalError, ProgrammingError
-from ...gateway.composed import Composed, at_position, execute
-from ...gateway.constraints.enforced_keys import unique_of
+from ...gateway.composed import ComposedSql, at_position, execute
+from ...gateway.constraints.enforced_keys import bind_unique_key
 from ...gateway.gateway import Gateway
 from ...gateway.participants.unique_checks import duplicate_error
 from ...gateway.shards.definitions import default_name, owners_of_index
 from ...gateway.shards.names import shard_table
-from ...parser.constraints import UniqueClause, behind_name, index_clause, with_columns
+from ...parser.constraints import UniqueClause, index_clause, text_after_name, with_columns
 from ...parser.lexer import significant
 from ...storage import duck, settings
 from ...types import quote_identifier
-from .index_detachment import made_again
+from .index_detachment import retarget_index_sql
 from .local_keys import spelled
 from .unique_keys import empty_copy
 
 
-def definition_of(gateway: Gateway, table: Table, create: Composed) -> tuple[str, bool]:
+def definition_of(gateway: Gateway, table: Table, create: ComposedSql) -> tuple[str, bool]:
     """Validate a CREATE INDEX on the table's unqualified name. Returns its definition, and whether it is unique."""
     query = "SELECT sql, is_unique FROM system.main.duckdb_indexes() WHERE database_name = 'temp'"
     with empty_copy(gateway, table) as connection:
         execute(connection, create)
         ((sql, is_unique),) = duck.rows(connection, query)
-    return behind_name(sql, "ON"), is_unique
+    return text_after_name(sql, "ON"), is_unique
 
 
 def with_catalog_index(
@@ -61,7 +61,7 @@ def with_index_for(gateway: Gateway, table: Table, clause: UniqueClause) -> Tabl
     if table.index(name) or owners_of_index(gateway.instance, gateway.catalog, (table.schema, name)):
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
     sql = f"CREATE INDEX i ON {quote_identifier(table.name)} ({', '.join(map(quote_identifier, clause.columns))})"
-    definition, _ = definition_of(gateway, table, Composed(((sql, None),)))
+    definition, _ = definition_of(gateway, table, ComposedSql(((sql, None),)))
     return with_catalog_index(table, name, definition, is_local_key=True)
 
 
@@ -83,8 +83,10 @@ def with_indexes_rebound(gateway: Gateway, table: Table, renamed: tuple[str, str
     """Return an altered table with indexes that fit its new columns. Raises errors.Error if one cannot."""
     rebound = replace(table, indexes=())
     for index in table.indexes:
-        sql = made_again(f"CREATE INDEX i ON t {index.definition}", quote_identifier(table.name), renamed)
-        definition, _ = definition_of(gateway, table, Composed(((sql, None),)))
+        sql = retarget_index_sql(
+            f"CREATE INDEX i ON t {index.definition}", quote_identifier(table.name), renamed
+        )
+        definition, _ = definition_of(gateway, table, ComposedSql(((sql, None),)))
         rebound = with_catalog_index(rebound, index.name, definition, index.comment, is_local_key=False)
     return rebound
 
@@ -93,8 +95,8 @@ def check_local_index(
     gateway: Gateway, connection: duck.Connection, table: Table, key: UniqueKey, shard: int
 ) -> None:
     """Raise IntegrityError if a shard has a value twice. As in a write, the session's settings do not apply."""
-    with at_position(None), settings.in_force(connection, (), settings.deviating(connection)):
-        values = unique_of(gateway, table, key, connection).key
+    with at_position(None), settings.overridden(connection, (), settings.deviating(connection)):
+        values = bind_unique_key(gateway, table, key, connection).key
         texts = ", ".join(f"CAST(system.main.any_value({part}) AS VARCHAR)" for part in key.parts)
         found = duck.rows(
             connection,

@@ -10,17 +10,17 @@ from dataclasses import replace
 
 from ...catalog.model import Catalog, Comment, Table
 from ...executor.context import Context
-from ...gateway.composed import Composed, execute
+from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...gateway.shards.definitions import homes_of_index
+from ...gateway.shards.definitions import index_locations
 from ...gateway.shards.names import shard_table
 from ...parser.statement import Statement
 from ...parser.utility import CommentOn
 from ...storage import duck
 from ...types import quote_identifier
-from .distributed_tables import alter_in_groups, with_index
+from .distributed_tables import alter_in_groups, distributed_table_of_index
 from .objects import run_and_publish
 from .shard_changes import change_shards
 from .unique_keys import empty_copy
@@ -41,7 +41,9 @@ def comment_on(context: Context, statement: Statement) -> Result:
         # DuckDB reports the error for a column without a table name.
         run_and_publish(gateway, connections, sql, None, None)
         return Result((), "COMMENT")
-    distributed = with_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
+    distributed = (
+        distributed_table_of_index(gateway, owner) if kind == "INDEX" else gateway.find_grouped(owner)
+    )
     if distributed is not None and kind in ("INDEX", "TABLE", "VIEW", "COLUMN"):
         alter_in_groups(context, distributed.table, sql)
     elif (
@@ -54,7 +56,7 @@ def comment_on(context: Context, statement: Statement) -> Result:
         # Plans do not depend on a comment, but each change of the shards has a version of its own.
         change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())
     else:
-        changed = _kept(gateway, connections, parsed)
+        changed = _catalog_with_comment(gateway, connections, parsed)
         run_and_publish(gateway, connections, sql, None, None if changed is None else lambda: changed)
     return Result((), "COMMENT")
 
@@ -62,7 +64,9 @@ def comment_on(context: Context, statement: Statement) -> Result:
 def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[str, int]) -> None:
     """Comment on a catalog index. `clause` is the SQL from IS on, which DuckDB parses, and its offset."""
     with empty_copy(gateway, table) as connection:
-        execute(connection, Composed(((f"COMMENT ON TABLE {quote_identifier(table.name)} ", None), clause)))
+        execute(
+            connection, ComposedSql(((f"COMMENT ON TABLE {quote_identifier(table.name)} ", None), clause))
+        )
         ((text,),) = duck.rows(
             connection, "SELECT comment FROM system.main.duckdb_tables() WHERE database_name = 'temp'"
         )
@@ -70,27 +74,29 @@ def _comment_on_index(gateway: Gateway, table: Table, name: str, clause: tuple[s
     gateway.views.publish(gateway.catalog.with_table(replace(table, indexes=tuple(indexes))))
 
 
-def _on_shards(gateway: Gateway, parsed: CommentOn) -> dict[int, list[Composed]]:
+def _on_shards(gateway: Gateway, parsed: CommentOn) -> dict[int, list[ComposedSql]]:
     """Return the COMMENT statement for each shard that stores its target, if any does."""
     kind, owner, column = parsed.kind, parsed.owner, parsed.column
     targets: dict[int, str] = {}
     if kind == "INDEX":
-        targets = homes_of_index(gateway.instance, gateway.catalog, gateway.schema_and_name(owner))
+        targets = index_locations(gateway.instance, gateway.catalog, gateway.schema_and_name(owner))
     elif kind in ("TABLE", "VIEW", "COLUMN"):
         table = gateway.find_table(owner)
         kind = "TABLE" if column is None else "COLUMN"
-        behind = "" if column is None else f".{quote_identifier(column)}"
+        suffix = "" if column is None else f".{quote_identifier(column)}"
         if table is not None:
-            targets = {home: shard_table(table, at) + behind for at, home in enumerate(table.placements)}
+            targets = {home: shard_table(table, at) + suffix for at, home in enumerate(table.placements)}
     if not targets or not parsed.clause:
         return {}
     return {
-        home: [Composed(((f"COMMENT ON {kind} ", None), (f"{target} ", None), parsed.clause))]
+        home: [ComposedSql(((f"COMMENT ON {kind} ", None), (f"{target} ", None), parsed.clause))]
         for home, target in targets.items()
     }
 
 
-def _kept(gateway: Gateway, connections: SessionConnections, parsed: CommentOn) -> Catalog | None:
+def _catalog_with_comment(
+    gateway: Gateway, connections: SessionConnections, parsed: CommentOn
+) -> Catalog | None:
     """Return the catalog with the comment applied, or None if its target is not a catalog definition or sequence."""
     kind, owner, column, text = parsed.kind, parsed.owner, parsed.column, parsed.value_sql
     if text is None:

@@ -15,7 +15,7 @@ from ...parser.constraints import names_in
 from ...storage import duck
 
 
-def some_names(names: Iterable[str]) -> tuple[str, ...]:
+def stored_names(names: Iterable[str]) -> tuple[str, ...]:
     """Return the names as the catalog stores them: an empty tuple if all are empty."""
     found = tuple(names)
     return found if any(found) else ()
@@ -28,14 +28,14 @@ def names_after(
     added = names_in(alteration.item) if alteration.item else []
     if not table.constraint_names and not any(added):
         return ()
-    with gateway.asking() as before:
+    with gateway.internal_connection() as before:
         texts = [one.text for one in constraints_of(before, table)]
     now = [one.text for one in constraints_of(connection, table)]
     known = [*table.constraint_names, *repeat("", len(texts) - len(table.constraint_names))]
     if len(now) == len(texts) and not alteration.item:
-        return some_names(known)  # Renaming a column may have changed the constraints' SQL.
+        return stored_names(known)  # Renaming a column may have changed the constraints' SQL.
     named, new = dict(zip(texts, known, strict=True)), iter(added)
-    return some_names(named[text] if text in named else next(new, "") for text in now)
+    return stored_names(named[text] if text in named else next(new, "") for text in now)
 
 
 def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
@@ -43,7 +43,7 @@ def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Tab
     if not any(declared.checks_before for _, declared in local_constraints(table)):
         return table
     left = {one.text for one in constraints_of(connection, table)}
-    with gateway.asking(about_rows=False) as before:
+    with gateway.internal_connection(about_rows=False) as before:
         stays = [one.text in left for one in constraints_of(before, table)]
     keys = (
         replace(key, declaration=replace(declared, checks_before=sum(stays[: declared.checks_before])))

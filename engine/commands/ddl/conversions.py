@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError, ProgrammingError
-from ...executor.dml.volatility import unsteady_call
+from ...executor.dml.volatility import volatile_call
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
@@ -36,7 +36,7 @@ def with_checked_conversion(
         with connections.transactions.atomic(table.homes) as writers:
             for number, home in enumerate(table.placements):
                 connection, rows = writers[home].connection, shard_table(table, number)
-                if unsteady_call(alteration.expression) is not None:  # TRY accepts now(), but not random().
+                if volatile_call(alteration.expression) is not None:  # TRY accepts now(), but not random().
                     duck.rows(connection, f"SELECT TRY({on_shard}) FROM {rows} LIMIT 0")
                 duck.rows(connection, f"SELECT system.main.count({on_shard}) FROM {rows}")
     except (ProgrammingError, NotSupportedError):

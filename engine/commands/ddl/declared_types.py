@@ -32,13 +32,13 @@ def with_declared(
     known = {folded(column.name): column for column in before}
     if renamed is not None and folded(renamed[0]) in known:
         known[folded(renamed[1])] = known.pop(folded(renamed[0]))
-    told: list[Column] = []
+    result: list[Column] = []
     for column in columns:
         name = folded(column.name)
         old = known.get(name)
         kept = old if old is not None and old.type == column.type else Column(column.name, column.type)
-        told.append(replace(column, declared=(declared or {}).get(name, kept.declared), enum=kept.enum))
-    return tuple(told)
+        result.append(replace(column, declared=(declared or {}).get(name, kept.declared), enum=kept.enum))
+    return tuple(result)
 
 
 def with_enum_names(gateway: Gateway, columns: Sequence[Column], sql: str) -> tuple[Column, ...]:

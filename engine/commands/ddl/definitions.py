@@ -7,15 +7,19 @@ from contextlib import contextmanager
 from functools import partial
 
 from ...admin.system_tables.population import fill_system_tables
-from ...catalog.standby import takes_no_changes
+from ...catalog.standby import standby_write_error
 from ...catalog.uncommitted import redefined
 from ...errors import Notice
 from ...executor.context import Context
-from ...executor.dml.temporary import check_leaves_tables, check_names_no_temporary, is_about_temporary
-from ...executor.queries.own_rows import seeing_own
+from ...executor.dml.temporary import (
+    check_names_no_temporary,
+    check_shadows_no_table_macro,
+    is_about_temporary,
+)
+from ...executor.queries.own_rows import run_with_own_writes
 from ...executor.queries.row_numbers import created_with_rowids
-from ...gateway.connections.beside import KINDS, OUR_OWN
 from ...gateway.connections.table_locks import DdlScope
+from ...gateway.connections.undo_log import INTERNAL_PREFIXES, KINDS
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
@@ -38,28 +42,30 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
     fill_system_tables(context.gateway, statement.text)
     if statement.kind is StatementKind.CREATE_DEFINITION:
         if statement.is_temporary:
-            check_leaves_tables(context, statement)
+            check_shadows_no_table_macro(context, statement)
         elif context.temporaries:
             check_names_no_temporary(context, statement)
     is_own = statement.is_temporary or (
         statement.kind is StatementKind.DROP and is_about_temporary(context, statement)
     )
-    is_beside = context.connections.transactions.explicit is not None and _is_beside(context, statement)
+    is_outside_catalog = context.connections.transactions.explicit is not None and _is_outside_catalog(
+        context, statement
+    )
 
     def run() -> Result:
         groups = context.group_ddl
         with (
-            changing_definitions(context, statement, is_own=is_own or is_beside)
+            locked_for_ddl(context, statement, is_own=is_own or is_outside_catalog)
             if groups is None
             else groups.locked()
         ):
             is_table = statement.kind is StatementKind.CREATE_TABLE
             worded = (
-                statement.in_words(created_with_rowids(context, statement.text)) if is_table else statement
+                statement.with_text(created_with_rowids(context, statement.text)) if is_table else statement
             )
             return ddl.run(context, worded, parameters)
 
-    result = _run_beside(context, statement, run) if is_beside else run()
+    result = _run_outside_catalog(context, statement, run) if is_outside_catalog else run()
     context.binder.forget_functions()
     if statement.is_temporary and statement.kind is StatementKind.CREATE_DEFINITION:
         context.has_own_macros = True
@@ -73,7 +79,7 @@ def _note_text(context: Context, name: str, sql: str) -> None:
     context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
 
 
-def _is_beside(context: Context, statement: Statement) -> bool:
+def _is_outside_catalog(context: Context, statement: Statement) -> bool:
     """Return whether a statement's target is temporary or in an attached database."""
     if statement.is_temporary:
         return True
@@ -85,12 +91,12 @@ def _is_beside(context: Context, statement: Statement) -> bool:
     )
 
 
-def _run_beside(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
+def _run_outside_catalog(context: Context, statement: Statement, run: Callable[[], Result]) -> Result:
     """Run DDL on a temporary or attached object in a transaction. ROLLBACK only drops the objects that it creates."""
     connections, name = context.connections, (statement.target or ("",))[-1]
     if statement.kind is StatementKind.CREATE_TABLE:
-        run = partial(seeing_own, context, statement.text, run)
-    if name.startswith(OUR_OWN):
+        run = partial(run_with_own_writes, context, statement.text, run)
+    if name.startswith(INTERNAL_PREFIXES):
         return run()
     kind = statement.object_kind if statement.kind in CREATE_OBJECT else ""
     is_temporary = statement.is_temporary or is_about_temporary(context, statement)
@@ -102,7 +108,7 @@ def _run_beside(context: Context, statement: Statement, run: Callable[[], Result
 
 
 @contextmanager
-def changing_definitions(
+def locked_for_ddl(
     context: Context,
     statement: Statement,
     *,
@@ -111,11 +117,12 @@ def changing_definitions(
 ) -> Iterator[None]:
     """Hold a DDL statement's table locks and the write lock inside the block. Raises errors.Error.
 
-    `is_own` means that the objects belong to the session and need no table locks. `wait` is passed to `Defining.lock`.
+    `is_own` means that the objects belong to the session and need no table locks. `wait` is passed to
+    `SessionDdl.lock`.
     """
     gateway, transactions = context.gateway, context.connections.transactions
-    if gateway.catalog.standby is not None and not is_own and not _is_beside(context, statement):
-        raise takes_no_changes()  # Fail before anything is changed at the gateway.
+    if gateway.catalog.standby is not None and not is_own and not _is_outside_catalog(context, statement):
+        raise standby_write_error()  # Fail before anything is changed at the gateway.
     if is_own:
         with gateway.write_lock:
             yield
@@ -125,13 +132,17 @@ def changing_definitions(
 
     find_scope = partial(scope_of, context, statement)
     if (transaction := transactions.explicit) is None:
-        with transactions.defining(find_scope, wait) as scope, gateway.write_lock, _noting(gateway, scope):
+        with (
+            transactions.defining(find_scope, wait) as scope,
+            gateway.write_lock,
+            _notifying_snapshots(gateway, scope),
+        ):
             yield
         return
     locks = gateway.transactions.locks
     was_global = locks.holds(transaction.id, CATALOG, Mode.EXCLUSIVE)
     scope = transactions.definitions.lock(transaction, find_scope, wait)
-    with in_transaction(context, transaction, statement), _noting(gateway, scope):
+    with in_transaction(context, transaction, statement), _notifying_snapshots(gateway, scope):
         yield
     # Other sessions may write while a view's state is built.
     if statement.object_kind == "TABLE" and not was_global:
@@ -140,7 +151,7 @@ def changing_definitions(
 
 
 @contextmanager
-def _noting(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
+def _notifying_snapshots(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
     """Notify the open snapshots of what the block changes, before its locks are released."""
     before, has_succeeded = gateway.catalog, False
     try:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ...access.native import native_names
-from ...catalog.model import Catalog, GroupedTable, Stray, Table
+from ...catalog.model import Catalog, DistributedTable, Stray, Table
 from ...errors import OperationalError
 from ...executor.context import Context
 from ...executor.layout_changes import MovedError
@@ -40,7 +40,7 @@ def check_leaves_no_copy(gateway: Gateway, statement: Statement) -> None:
         )
 
 
-def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
+def distributed_table_of_index(gateway: Gateway, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table that has an index of this name, or None."""
     schema, index = map(str.lower, gateway.schema_and_name(name))
     tables = () if gateway.is_elsewhere(name) else gateway.catalog.grouped.values()
@@ -49,13 +49,13 @@ def with_index(gateway: Gateway, name: tuple[str, ...]) -> GroupedTable | None:
     )
 
 
-def aside_name(table: Table) -> str:
+def staging_name(table: Table) -> str:
     """Return the temporary name that a replacement table has in its groups while the old table exists."""
     return f"duckraft replacement {table.version}"
 
 
-def given_up(catalog: Catalog, one: GroupedTable) -> Catalog:
+def without_distributed_table(catalog: Catalog, one: DistributedTable) -> Catalog:
     """Return the catalog without a distributed table, and with strays that make its groups drop it."""
-    names = [one.table.name] if one.change is None else [one.table.name, aside_name(one.table)]
+    names = [one.table.name] if one.change is None else [one.table.name, staging_name(one.table)]
     left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
     return catalog.without_grouped(one).with_strays(catalog.strays | left)

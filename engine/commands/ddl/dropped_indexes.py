@@ -12,7 +12,7 @@ from __future__ import annotations
 import logging
 from collections.abc import Iterable
 
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...transactions.expression_indexes import ExpressionIndex
@@ -31,7 +31,7 @@ def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> Non
                 # Include the shard that has lost it: unless its WAL records the drop, a later replay might keep the
                 # index.
                 statements = {
-                    home: [Composed(((f"DROP INDEX IF EXISTS {index.on(home).qualified}", None),))]
+                    home: [ComposedSql(((f"DROP INDEX IF EXISTS {index.on(home).qualified}", None),))]
                     for home in table.homes
                 }
                 change_shards(gateway, connections, statements, lambda _: gateway.catalog.next_version())

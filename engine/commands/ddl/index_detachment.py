@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 
 from ...catalog.model import Catalog, Table
 from ...errors import Error, IntegrityError, NotSupportedError, ProgrammingError
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import indexes_of
@@ -33,7 +33,7 @@ def change_indexed(
     gateway: Gateway,
     connections: SessionConnections,
     table: Table,
-    statements: Mapping[int, list[Composed]],
+    statements: Mapping[int, list[ComposedSql]],
     catalog_after: Callable[[Writers], Catalog],
     *,
     filled: FilledColumn | None = None,
@@ -79,11 +79,11 @@ def change_indexed(
         except (ProgrammingError, NotSupportedError) as error:
             if not is_refused(error):
                 raise
-    anew = None if name is not None else rebuild()
-    if anew is None:
+    rebuild_plan = None if name is not None else rebuild()
+    if rebuild_plan is None:
         raise _explained(refusal)
     copying = {
-        home: _with_indexes(gateway, table, number, anew, table.name, renamed)
+        home: _with_indexes(gateway, table, number, rebuild_plan, table.name, renamed)
         for number, home in enumerate(table.placements)
     }
     try:
@@ -108,10 +108,10 @@ def _with_indexes(
     gateway: Gateway,
     table: Table,
     number: int,
-    change: list[Composed] | Rebuilt,
+    change: list[ComposedSql] | Rebuilt,
     name: str,
     renamed: tuple[str, str] | None,
-) -> list[Composed]:
+) -> list[ComposedSql]:
     """Return the statements that drop a shard's indexes, alter it, and recreate the indexes."""
     renaming = (name, renamed)
     if isinstance(change, Rebuilt):
@@ -129,19 +129,19 @@ def around_indexes(
     number: int,
     renaming: tuple[str | None, tuple[str, str] | None] = (None, None),
     keeps: Callable[[str], bool] = lambda _: True,
-) -> tuple[list[Composed], list[Composed]]:
+) -> tuple[list[ComposedSql], list[ComposedSql]]:
     """Return the statements that drop a shard's indexes, and those that recreate them.
 
     `renaming` holds the table's new name and a column's (old, new) name. `keeps` selects the indexes to recreate.
     """
     name, renamed = renaming
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         indexes = indexes_of(connection, table, number)
     schema = schema_on(table.placements[number], table.schema)
     dropping = [f"DROP INDEX {schema}.{quote_identifier(index.name)}" for index in indexes]
     indexes = [index for index in indexes if keeps(index.sql)]
     target = f"{schema}.{quote_identifier(name or table.name)}"
-    making = [made_again(index.sql, target, renamed) for index in indexes]
+    making = [retarget_index_sql(index.sql, target, renamed) for index in indexes]
     making += [
         f"COMMENT ON INDEX {schema}.{quote_identifier(index.name)} IS {quote_string(index.comment)}"
         for index in indexes
@@ -150,11 +150,11 @@ def around_indexes(
     return list(map(_ours, dropping)), list(map(_ours, making))
 
 
-def _ours(text: str) -> Composed:
-    return Composed(((text, None),))
+def _ours(text: str) -> ComposedSql:
+    return ComposedSql(((text, None),))
 
 
-def made_again(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
+def retarget_index_sql(sql: str, table: str, renamed: tuple[str, str] | None) -> str:
     """Rewrite a CREATE INDEX for the qualified name `table`, and for a renamed column, if any."""
     lexemes = significant(sql.rstrip("; "))
     at = next(index + 1 for index, lexeme in enumerate(lexemes) if lexeme.upper == "ON")

@@ -11,14 +11,14 @@ from dataclasses import replace
 from ...catalog.model import Catalog, KeyKind, Table
 from ...errors import ProgrammingError
 from ...executor.context import Context
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.constraints.checks import check_unique
-from ...gateway.constraints.enforced_keys import unique_of
+from ...gateway.constraints.enforced_keys import bind_unique_key
 from ...gateway.constraints.finder import Finder
 from ...gateway.gateway import Gateway
 from ...gateway.results.result import Result
-from ...gateway.shards.definitions import homes_of_index, indexes_of, keys_of
+from ...gateway.shards.definitions import index_locations, indexes_of, keys_of
 from ...gateway.shards.names import shard_table
 from ...parser.constraints import indexed_columns
 from ...parser.edits import without_keyword
@@ -26,7 +26,7 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier
 from .catalog_indexes import check_local_index, definition_of, with_catalog_index, without_catalog_index
-from .distributed_tables import alter_in_groups, with_index
+from .distributed_tables import alter_in_groups, distributed_table_of_index
 from .foreign_keys import without_keys_on
 from .shard_changes import change_shards
 from .unique_keys import check_index, free_name, is_global_index, key_of_index
@@ -42,14 +42,14 @@ def create_index(context: Context, statement: Statement) -> Result:
         return Result((), "CREATE INDEX")
     name = statement.name[-1]
     index = table.schema, name
-    is_local = gateway.catalog.table_with_index(*index) or homes_of_index(
+    is_local = gateway.catalog.table_with_index(*index) or index_locations(
         gateway.instance, gateway.catalog, index
     )
-    if is_local or with_index(gateway, index):
+    if is_local or distributed_table_of_index(gateway, index):
         if statement.if_exists:
             return Result((), "CREATE INDEX")
         raise ProgrammingError(f'Index with name "{name}" already exists!', sqlstate="42P07")
-    sql, keyed = _without_kept_key(gateway, connections, table, statement)
+    sql, keyed = _split_off_global_key(gateway, connections, table, statement)
     if table.is_distributed:
         if keyed is not table:
             gateway.views.publish(gateway.catalog.with_table(keyed))
@@ -57,11 +57,11 @@ def create_index(context: Context, statement: Statement) -> Result:
         return Result((), "CREATE INDEX")
     _, start, end = found
     if table.has_bare_shards:
-        create = Composed(((sql[:start], 0), (quote_identifier(table.name), None), (sql[end:], end)))
+        create = ComposedSql(((sql[:start], 0), (quote_identifier(table.name), None), (sql[end:], end)))
         _create_in_catalog(context, keyed, name, create)
         return Result((), "CREATE INDEX")
     statements = {
-        home: [Composed(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
+        home: [ComposedSql(((sql[:start], 0), (shard_table(table, number), None), (sql[end:], end)))]
         for number, home in enumerate(table.placements)
     }
     _change(
@@ -73,21 +73,21 @@ def create_index(context: Context, statement: Statement) -> Result:
     return Result((), "CREATE INDEX")
 
 
-def _create_in_catalog(context: Context, table: Table, name: str, create: Composed) -> None:
+def _create_in_catalog(context: Context, table: Table, name: str, create: ComposedSql) -> None:
     gateway = context.gateway
     definition, is_local_key = definition_of(gateway, table, create)
     table = with_catalog_index(table, name, definition, is_local_key=is_local_key)
     if is_local_key and (key := table.unique_keys[-1]).expressions:
         gateway.transactions.show()
-        with gateway.asking(about_rows=False) as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             for shard in range(len(table.placements)):
                 check_local_index(gateway, connection, table, key, shard)
     elif is_local_key:
-        check_unique(Finder(gateway, context.connections), unique_of(gateway, table, key))
+        check_unique(Finder(gateway, context.connections), bind_unique_key(gateway, table, key))
     gateway.views.publish(gateway.catalog.with_table(table))
 
 
-def _without_kept_key(
+def _split_off_global_key(
     gateway: Gateway, connections: SessionConnections, table: Table, statement: Statement
 ) -> tuple[str, Table]:
     """Return a CREATE INDEX for the shards, and the table with any unique key that they cannot enforce.
@@ -100,7 +100,7 @@ def _without_kept_key(
     if statement.is_unique and is_global_index(table, clause):
         name = statement.name[-1]
         key = key_of_index(gateway, table, free_name(table, name, name), clause)
-        check_unique(Finder(gateway, connections), unique_of(gateway, table, key))
+        check_unique(Finder(gateway, connections), bind_unique_key(gateway, table, key))
         sql, table = (
             without_keyword(sql, "UNIQUE"),
             replace(table, unique_keys=(*table.unique_keys, key)),
@@ -114,15 +114,15 @@ def drop_index(context: Context, statement: Statement) -> Result:
     """Drop an index on every shard that has it. The caller holds the write lock. Raises errors.Error."""
     sql = statement.text
     gateway, connections, name = context.gateway, context.connections, statement.name
-    distributed = with_index(gateway, name)
+    distributed = distributed_table_of_index(gateway, name)
     place = None if gateway.is_elsewhere(name) else gateway.schema_and_name(name)
     bare = None if place is None else gateway.catalog.table_with_index(*place)
-    homes = {} if place is None or bare else homes_of_index(gateway.instance, gateway.catalog, place)
+    homes = {} if place is None or bare else index_locations(gateway.instance, gateway.catalog, place)
     if not (bare or homes or distributed) or len(statement.listed_names or ()) > 1:
         duck.execute(connections.gateway, sql)  # DuckDB reports any error.
         return Result((), "DROP INDEX")
     statements = {
-        number: [Composed(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
+        number: [ComposedSql(((f"DROP INDEX {qualified}", None),))] for number, qualified in homes.items()
     }
     catalog = _without_index(gateway, gateway.schema_and_name(name), cascade=statement.cascades)
     if bare is not None:
@@ -175,7 +175,10 @@ def _unique_columns(gateway: Gateway, table: Table, name: str) -> tuple[str, ...
 
 
 def _change(
-    gateway: Gateway, connections: SessionConnections, statements: dict[int, list[Composed]], catalog: Catalog
+    gateway: Gateway,
+    connections: SessionConnections,
+    statements: dict[int, list[ComposedSql]],
+    catalog: Catalog,
 ) -> None:
     """Run `statements` on the shards, and publish the tables of `catalog`."""
     before = gateway.catalog.version
@@ -187,4 +190,4 @@ def _change(
             gateway.catalog, tables=catalog.tables, grouped=catalog.grouped, version=catalog.version + 1
         ),
     )
-    gateway.views.show_since(before)
+    gateway.views.refresh_since(before)

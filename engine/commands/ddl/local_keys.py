@@ -11,9 +11,9 @@ from dataclasses import replace
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...gateway.shards.definitions import default_name
-from ...parser.constraints import UniqueClause, is_of_table, items_of, spans_of, without_unique_keys
+from ...parser.constraints import UniqueClause, is_table_constraint, items_of, spans_of, without_unique_keys
 from ...parser.lexer import significant
-from .constraint_names import some_names
+from .constraint_names import stored_names
 
 
 def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
@@ -28,7 +28,7 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
     items = items_of(significant(columns_sql)[:-1])
     checks = [start for item in items for start, _ in spans_of(item, "CHECK")]
     required = {item[0].identifier.lower(): at for item in items for at, _ in spans_of(item, "NOT", "NULL")}
-    of_table = {item[0].start for item in items if is_of_table(item)}
+    of_table = {item[0].start for item in items if is_table_constraint(item)}
     names = dict(
         zip(sorted([*checks, *(one.start for one in clauses)]), table.constraint_names, strict=False)
     )
@@ -45,7 +45,7 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
         )
         for clause in clauses
     ]
-    of_checks = some_names(names.get(at, "") for at in checks)
+    of_checks = stored_names(names.get(at, "") for at in checks)
     return replace(table, unique_keys=(*keys, *table.unique_keys), constraint_names=of_checks), bare_sql
 
 

@@ -18,16 +18,16 @@ from ...catalog.triggers import triggers_of
 from ...catalog.uncommitted import Key
 from ...executor.context import Context
 from ...executor.used_tables import Name, key_of, read_by
-from ...gateway.connections.reach import sayer
+from ...gateway.connections.referenced_names import name_matcher
 from ...gateway.connections.table_locks import DdlScope
 from ...gateway.gateway import Gateway
 from ...gateway.participants.markers import GLOBAL_FENCE, TABLE_FENCE
 from ...gateway.shards.definitions import linked_tables, owners_of_index
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
-from .distributed_tables import with_index
+from .distributed_tables import distributed_table_of_index
+from .index_rebuild import tables_naming
 from .objects import is_named_in_logs
-from .renewed_indexes import tables_naming
 from .sequences import dependents_of
 
 _GLOBAL = DdlScope(is_global=True)
@@ -45,7 +45,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
     tables = gateway.catalog.tables
     if any(key in tables and not tables[key].has_bare_shards for key in changed):
         # DuckDB changes both ends of a foreign key of its own, which only tables of early releases have.
-        with gateway.asking(about_rows=False) as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             linked = linked_tables(connection)
         changed |= linked if linked & changed else set()
     return replace(scope, changed=changed)
@@ -87,7 +87,11 @@ def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScop
     frozen = _keys(gateway, parents)
     frozen |= {(schema, one[0].lower()) for schema, _ in changed for one in parents if not one[1:]}
     transaction = context.connections.transactions.explicit
-    if statement.kind is StatementKind.CREATE_TABLE and transaction and not transaction.isolation.sees_anew:
+    if (
+        statement.kind is StatementKind.CREATE_TABLE
+        and transaction
+        and not transaction.isolation.has_statement_snapshots
+    ):
         frozen |= read_by(context, text).read  # Its query runs outside the snapshot, and takes no row locks.
     # Creating or dropping a delta table changes what the writers of another table capture.
     is_global = any(schema == capture.SCHEMA for schema, _ in changed)
@@ -129,9 +133,9 @@ def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
 def _owners(gateway: Gateway, index: Name) -> set[Key]:
     """Return the table that has an index, if one does."""
     schema, name = key_of(gateway, index)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         owners = {table.key for table in owners_of_index(connection, gateway.catalog, (schema, name))}
-    if (distributed := with_index(gateway, index)) is not None:
+    if (distributed := distributed_table_of_index(gateway, index)) is not None:
         owners.add(distributed.table.key)
     in_schema = (table for table in gateway.catalog.listed_tables() if table.key[0] == schema)
     return owners | {
@@ -145,7 +149,9 @@ def _drawing(gateway: Gateway, sequences: Iterable[Sequence]) -> Set[Key]:
     for sequence in sequences:
         with gateway.write_lock:
             keys |= {sequence.key, *(table.key for table in dependents_of(gateway, sequence))}
-        calling = (one for one in triggers_of(catalog) if sayer(one.definition.sql, catalog)(sequence.name))
+        calling = (
+            one for one in triggers_of(catalog) if name_matcher(one.definition.sql, catalog)(sequence.name)
+        )
         keys |= {(one.table[1], one.table[2]) for one in calling}
     return keys
 

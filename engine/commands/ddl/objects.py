@@ -12,7 +12,7 @@ from ...admin.system_tables.protection import check_may_create_in
 from ...catalog.model import Catalog, Definition
 from ...errors import NotSupportedError, OperationalError, ProgrammingError
 from ...gateway.connections import SessionConnections
-from ...gateway.fixed_names import KnownNames, fixed, mentioning
+from ...gateway.fixed_names import KnownNames, parse_definitions, qualified_ddl
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
 from ...gateway.participants.markers import TABLE_FENCE
@@ -21,7 +21,7 @@ from ...parser.names import check_spelling
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .renewed_indexes import indexes_renewed
+from .index_rebuild import indexes_renewed
 
 _TAGS = {"MACRO TABLE": "MACRO"}
 
@@ -68,7 +68,7 @@ def create_definition(
     with indexes_renewed(gateway, connections, definition):
         if same and statement.or_replace:
             gateway.views.forget_waiting(definition.key)
-            finish_logs(gateway, [definition])
+            checkpoint_before_drop(gateway, [definition])
         run_and_publish(gateway, connections, sql, parameters, catalog_after)
     gateway.views.make_definitions()
     return Result((), tag)
@@ -93,12 +93,12 @@ def drop_definition(gateway: Gateway, connections: SessionConnections, statement
         gateway.catalogs.publish(changed)
         return Result((), tag)
     gone = [each for each in gateway.catalog.definitions if each not in changed.definitions]
-    finish_logs(gateway, gone)
+    checkpoint_before_drop(gateway, gone)
     run_and_publish(gateway, connections, sql, None, (lambda: changed) if gone else None)
     return Result((), tag)
 
 
-def finish_logs(gateway: Gateway, gone: Iterable[Definition]) -> None:
+def checkpoint_before_drop(gateway: Gateway, gone: Iterable[Definition]) -> None:
     """Checkpoint before dropping objects that WAL replay might need after a crash.
 
     Raises errors.Error, with 55006 if a reader blocks the checkpoint.
@@ -150,8 +150,8 @@ def run_and_publish(
 
 def _fix_names(gateway: Gateway, connection: duck.Connection, definition: Definition) -> None:
     """Recreate a new object with qualified names if they could resolve differently in another session."""
-    (known,) = mentioning(connection, [definition])
-    statements = fixed(connection, KnownNames.of(gateway.catalog), known)
+    (known,) = parse_definitions(connection, [definition])
+    statements = qualified_ddl(connection, KnownNames.of(gateway.catalog), known)
     if statements != [definition.sql]:
         name = f"{HOME}.{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"
         duck.execute(connection, f"DROP {definition.kind} {name}")

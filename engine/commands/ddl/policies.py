@@ -12,7 +12,7 @@ from ...access.roles import PUBLIC, RELATION, Access, Object
 from ...catalog.table_options import TableOptions
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
-from ...executor.dml.subtransactions import as_one
+from ...executor.dml.subtransactions import atomic_block
 from ...executor.privileges import permission
 from ...executor.remote.read_consistency import catch_up
 from ...executor.row_security.inspector import qualified_in, table_sql, without_session_values
@@ -30,7 +30,7 @@ from ...parser.policies import (
     SecuritySwitch,
     cut_invoker_option,
 )
-from ...parser.references import Sort
+from ...parser.references import ReferenceKind
 from ...parser.session_functions import SessionValue, with_session_values
 from ...parser.statement import Statement
 from ...storage import duck
@@ -82,7 +82,7 @@ def create_invoker_view(context: Context, statement: Statement) -> Result | None
     if (found := cut_invoker_option(statement.text)) is None:
         return None
     (sql, is_invoker), name = found, ".".join(map(quote_identifier, statement.name))
-    with as_one(context):
+    with atomic_block(context):
         result = context.run(sql)
         if not statement.is_temporary:  # A temporary view always runs as the current role.
             context.run(f"ALTER VIEW {name} SET (security_invoker = {is_invoker})").close()
@@ -189,7 +189,7 @@ def _stored(context: Context, table: Object, condition: str) -> str:
         raise NotSupportedError(f"a policy cannot use {_UNSUPPORTED[min(found)]}")
     query = f"SELECT ({bindable}) FROM {table_sql(table)} WHERE ({bindable})"
     permission.check(context, Statement(query))
-    for call in (one.name for one in Statement(query).references.names if one.sort is Sort.FUNCTION):
+    for call in (one.name for one in Statement(query).references.names if one.sort is ReferenceKind.FUNCTION):
         # A macro in a new schema `a` would take the place of the function in `a.f()`.
         is_method = (
             call[1:]
@@ -200,7 +200,7 @@ def _stored(context: Context, table: Object, condition: str) -> str:
             raise NotSupportedError(
                 "a policy cannot use COLUMNS() or method calls", hint="Write f(a) for a.f()."
             )
-    with context.gateway.asking(about_rows=False) as connection:
+    with context.gateway.internal_connection(about_rows=False) as connection:
         kind = duck.rows(connection, f"DESCRIBE {query}")[0][1]
     if kind not in ("BOOLEAN", '"NULL"'):
         raise ProgrammingError(

@@ -12,9 +12,9 @@ from contextlib import suppress
 
 from ...catalog.model import Table, TableState
 from ...errors import Error, ProgrammingError
+from ...gateway.catalog_sync import tables_with_views
 from ...gateway.gateway import Gateway
 from ...gateway.home import HOME
-from ...gateway.showing import shown_tables
 from ...storage import duck
 from ...storage.directory import DataDirectory
 from ...transactions.transaction import State
@@ -35,7 +35,7 @@ def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool 
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)
     settle_tables(gateway)
-    show_all(gateway, lambda: redo(gateway))
+    create_gateway_objects(gateway, lambda: redo(gateway))
     if dropped:
         drop_everywhere(gateway, dropped)
     if loads_prepared and gateway.catalog.prepares and gateway.catalog.standby is None:
@@ -71,7 +71,7 @@ def attach_shards(gateway: Gateway, directory: DataDirectory) -> None:
     gateway.views.await_definitions(known for known in catalog.definitions if known.kind in ("TYPE", "MACRO"))
 
 
-def show_all(
+def create_gateway_objects(
     gateway: Gateway, finish: Callable[[], None] = lambda: None, *, is_changing: bool = False
 ) -> None:
     """Create the gateway's sequences, views and table macros, once the shards are up to date. Raises errors.Error.
@@ -86,13 +86,13 @@ def show_all(
         finish()
         gateway.sequences.restore()
     definitions = gateway.catalog.definitions
-    gateway.views.show_over_groups(gateway.catalog.grouped.values())
+    gateway.views.create_stubs(gateway.catalog.grouped.values())
     if is_changing or gateway.catalogs.noted is not None:
-        for table in shown_tables(gateway.catalog):
+        for table in tables_with_views(gateway.catalog):
             with suppress(ProgrammingError):
                 gateway.views.show(table)
     else:
-        gateway.views.show_all(shown_tables(gateway.catalog))
+        gateway.views.show_all(tables_with_views(gateway.catalog))
     gateway.views.await_definitions(known for known in definitions if known.kind in ("MACRO TABLE", "VIEW"))
 
 

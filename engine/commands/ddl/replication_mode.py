@@ -1,6 +1,6 @@
 """This module sets a table's replication mode, for CREATE TABLE and ALTER TABLE … SET REPLICATION.
 
-`replication/acknowledging.py` applies the mode to commits.
+`replication/ack_policy.py` applies the mode to commits.
 """
 
 from __future__ import annotations

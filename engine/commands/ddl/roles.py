@@ -12,19 +12,19 @@ from itertools import product
 from typing import Any
 
 from ...access.login import check_exposure
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...access.roles import BACKUP_ROLE, NO_USER, PUBLIC, RELATION, Access, Object, Role, column_of
 from ...access.statements import (
     AccessStatement,
+    AlterDefaultPrivileges,
     AlterRole,
     ChangeOwner,
     CreateRole,
     DropRoles,
-    GrantOfAll,
-    GrantOnNew,
     GrantOnSystem,
     GrantOnTables,
     GrantRoles,
+    RedundantGrant,
     SetForRole,
     parse_access,
 )
@@ -39,7 +39,7 @@ from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
 from ...storage import duck
 from ...types import Parameters
-from .definitions import changing_definitions
+from .definitions import locked_for_ddl
 
 _SELF = frozenset({"password"})
 """Every role may change these attributes of itself."""
@@ -62,7 +62,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
         )
     change = parse_access(statement.text)
     in_transaction = context.connections.transactions.explicit is not None
-    is_of_objects = isinstance(change, GrantOnTables | GrantOnNew | GrantOfAll | ChangeOwner)
+    is_of_objects = isinstance(change, GrantOnTables | AlterDefaultPrivileges | RedundantGrant | ChangeOwner)
     if in_transaction and not is_of_objects:
         raise NotSupportedError(
             "cannot change roles or system privileges inside a transaction block",
@@ -71,8 +71,8 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
         )
     control = context.gateway.access
     if not is_of_objects:
-        control = control.of_roles
-    everything = control.may_everything(context.client)
+        control = control.role_source
+    everything = control.is_unrestricted(context.client)
     who = None if everything else context.client.current_user
 
     def changed(access: Access) -> Access:
@@ -99,7 +99,7 @@ def change_roles(context: Context, statement: Statement, parameters: Parameters)
     verb = statement.verb
     if isinstance(change, ChangeOwner):
         return Result((), f"ALTER {change.kind}")
-    if verb == "ALTER" and isinstance(change, GrantOnNew | GrantOfAll):
+    if verb == "ALTER" and isinstance(change, AlterDefaultPrivileges | RedundantGrant):
         return Result((), "ALTER DEFAULT PRIVILEGES")
     return Result((), verb if verb in ("GRANT", "REVOKE") else f"{verb} ROLE")
 
@@ -115,7 +115,7 @@ def change_privileges(context: Context, statement: Statement, change: Callable[[
     if not is_alone:
         checked(control.rules)  # Check first, so that an unauthorized statement does not block other DDL.
     # In autocommit mode, wait for uncommitted DDL, whose ROLLBACK would undo this change too.
-    with all_committed(context) if is_alone else changing_definitions(context, statement):
+    with all_committed(context) if is_alone else locked_for_ddl(context, statement):
         control.change(checked)
 
 
@@ -217,9 +217,9 @@ class _Change:
                 return self._grant_roles(statement)
             case GrantOnTables():
                 return self._grant_tables(context, statement)
-            case GrantOnNew():
+            case AlterDefaultPrivileges():
                 return self._grant_new(statement, context.client.current_user or NO_USER)
-            case GrantOfAll():
+            case RedundantGrant():
                 self.access.check_grantees(statement.roles)
                 return self.access
             case ChangeOwner():
@@ -239,7 +239,7 @@ class _Change:
         changed = self.access.with_new_role(statement.name)
         changed = changed.with_role(_role_with(changed.role(statement.name), statement.changes))
         for group in statement.in_roles:
-            self._check_rules(self.access.role(group))
+            self._check_no_escalation(self.access.role(group))
             changed = changed.with_membership(statement.name, group)
         return changed
 
@@ -248,7 +248,7 @@ class _Change:
         if not (is_self and statement.changes.keys() <= _SELF):
             self._check_manages()
         role = self.access.role(statement.name)
-        self._check_rules(role)
+        self._check_no_escalation(role)
         self._check_gives(statement.changes)
         return self.access.with_role(_role_with(role, statement.changes))
 
@@ -257,7 +257,7 @@ class _Change:
         if not is_self:
             self._check_manages()
         role = self.access.role(statement.name)
-        self._check_rules(role)
+        self._check_no_escalation(role)
         settings, locked = (
             {name: value for name, value in some.items() if statement.setting not in (None, name)}
             for some in (role.settings, role.locked_settings)
@@ -273,7 +273,7 @@ class _Change:
     def _rename(self, name: str, new_name: str) -> Access:
         self._check_manages()
         role = self.access.role(name)
-        self._check_rules(role)
+        self._check_no_escalation(role)
         if self.access.find(new_name) is not None:
             raise ProgrammingError(f'role "{new_name}" already exists', sqlstate="42710")
 
@@ -295,7 +295,7 @@ class _Change:
             if statement.if_exists and changed.find(name) is None:
                 continue
             role = changed.role(name)
-            self._check_rules(role)
+            self._check_no_escalation(role)
             if role.name in (user.lower(), self.who):
                 raise ProgrammingError("current user cannot be dropped", sqlstate="55006")
             changed = changed.without_role(name)
@@ -309,7 +309,7 @@ class _Change:
                 raise _denied(f"must have privilege {right} to grant or revoke it")
         for name in statement.roles:
             role = changed.role(name)
-            self._check_rules(role)
+            self._check_no_escalation(role)
             given = frozenset(statement.rights)
             system = role.system | given if statement.gives else role.system - given
             changed = changed.with_role(replace(role, system=system))
@@ -319,10 +319,10 @@ class _Change:
         self._check_manages()
         changed = self.access
         for group in statement.groups:
-            self._check_rules(self.access.role(group))
+            self._check_no_escalation(self.access.role(group))
             for name in statement.roles:
                 role = changed.role(name)
-                self._check_rules(role)
+                self._check_no_escalation(role)
                 if statement.gives:
                     changed = changed.with_membership(name, group)
                 else:
@@ -359,7 +359,7 @@ class _Change:
             )
         return column_of(target, name)
 
-    def _grant_new(self, statement: GrantOnNew, user: str) -> Access:
+    def _grant_new(self, statement: AlterDefaultPrivileges, user: str) -> Access:
         makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
         for maker in makers:
             if (
@@ -404,13 +404,13 @@ class _Change:
         return self.access.with_owner(target, owner)
 
     def _check_manages(self) -> None:
-        if self.who is not None and not self.access.may(self.who, Right.MANAGE_USERS):
-            granted = f"Use GRANT {Right.MANAGE_USERS} ON SYSTEM to grant the privilege."
+        if self.who is not None and not self.access.may(self.who, Privilege.MANAGE_USERS):
+            granted = f"Use GRANT {Privilege.MANAGE_USERS} ON SYSTEM to grant the privilege."
             raise _denied(
                 "permission denied to manage roles", granted if self.access.has_users else _FIRST_USER
             )
 
-    def _check_rules(self, role: Role) -> None:
+    def _check_no_escalation(self, role: Role) -> None:
         """Prevent privilege escalation through a role that has more privileges than the current one."""
         if self.who is None or role.name == self.who.lower():
             return

@@ -53,14 +53,14 @@ def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bo
         return is_about_rows(error)
     if table.has_bare_shards and error.sqlstate == "23505":
         return False
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         return has_deleted_rows(connection, table)
 
 
 def rewrite(gateway: Gateway, table: Table) -> bool:
     """Replace each shard of a table, which must have no writers, with a copy. Return False if that is not possible."""
     with suppress(Error):  # The original DDL error is more useful.
-        with gateway.asking() as connection:
+        with gateway.internal_connection() as connection:
             if table.key in linked_tables(connection):
                 return False
             blueprint = blueprint_of(connection, table)
@@ -72,8 +72,8 @@ def rewrite(gateway: Gateway, table: Table) -> bool:
 
 
 def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
-    with gateway.asking() as connection, gateway.versions.changing([home]):
-        settings.settle(connection)
+    with gateway.internal_connection() as connection, gateway.versions.changing([home]):
+        settings.apply_baseline(connection)
         use_shard(connection, home)
         # After an error, closing the connection rolls back.
         for sql in ("BEGIN", *blueprint.rewriting(gateway, home)):

@@ -14,7 +14,7 @@ from ...gateway.shards.names import schema_on
 from ...parser.statement import Statement
 from ...storage import duck
 from .foreign_keys import check_is_not_parent
-from .objects import finish_logs, is_elsewhere, run_and_publish
+from .objects import checkpoint_before_drop, is_elsewhere, run_and_publish
 from .sequences import dependents_of
 from .tables import finish_drop, without_tables
 
@@ -37,7 +37,9 @@ def drop_schema(gateway: Gateway, connections: SessionConnections, statement: St
         )
     check_is_not_parent(gateway, tables, cascade=True)
     before = gateway.catalog
-    finish_logs(gateway, (known for known in gateway.catalog.definitions if known.schema.lower() == schema))
+    checkpoint_before_drop(
+        gateway, (known for known in gateway.catalog.definitions if known.schema.lower() == schema)
+    )
     changed, owned = without_tables(_without_definitions(gateway, schema), tables)
     run_and_publish(gateway, connections, sql, None, lambda: changed)
     finish_drop(gateway, before, tables, owned)

@@ -74,7 +74,7 @@ def change_options(
 
 
 def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         ((start, minimum, maximum, step, cycles, last),) = duck.rows(
             connection,
             "SELECT start_value, min_value, max_value, increment_by, cycle, last_value"

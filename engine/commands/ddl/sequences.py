@@ -121,7 +121,7 @@ def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] |
     ]
 
 
-def drawn_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
+def sequences_used_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequence]:
     """Return the sequences that the defaults of these tables use."""
     keys = {key for table in tables for key in _drawn_by_defaults(gateway, table)}
     return [sequence for sequence in gateway.catalog.sequences if sequence.key in keys]

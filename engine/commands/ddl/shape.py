@@ -10,11 +10,11 @@ from typing import Any
 
 from ...catalog.definition import Shape, strategy_for
 from ...errors import NotSupportedError, ProgrammingError
-from ...executor.dml.volatility import unsteady_call
-from ...gateway.composed import Composed, at_position, execute, shown_as
+from ...executor.dml.volatility import volatile_call
+from ...gateway.composed import ComposedSql, at_position, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.shards.aggregate_states import pattern_of
+from ...gateway.shards.aggregate_states import empty_query_like
 from ...gateway.shards.shapes import read_columns
 from ...parser.clauses import CreateTable
 from ...parser.collations import collations_in
@@ -36,7 +36,7 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
     """
     connection = connections.gateway
     _check_draws(create)
-    _check_steady(create)
+    _check_deterministic(create)
     columns = (cut_foreign_keys(create.columns_sql, blanks=True)[0], create.columns_start)
     pieces: tuple[tuple[str, int | None], ...]
     if create.query is not None:
@@ -53,12 +53,14 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
         )
     with shown_as(_SCRATCH, create.name[-1]):
         execute(
-            connection, Composed(((f"CREATE OR REPLACE TEMP TABLE {_SCRATCH} ", None), *pieces)), parameters
+            connection,
+            ComposedSql(((f"CREATE OR REPLACE TEMP TABLE {_SCRATCH} ", None), *pieces)),
+            parameters,
         )
     try:
         shape = _with_keys(read_columns(connection, f"temp.main.{_SCRATCH}"), create.columns_sql)
         if shape.has_states:
-            shape = replace(shape, pattern=pattern_of(connection, f"FROM temp.{_SCRATCH}"))
+            shape = replace(shape, pattern=empty_query_like(connection, f"FROM temp.{_SCRATCH}"))
         if create.query is not None and any(column.type == "VARCHAR" for column in shape.columns):
             return replace(shape, collations=_collations(connection))
         return shape
@@ -84,7 +86,7 @@ def _check_binds_anywhere(connections: SessionConnections, columns: tuple[str, i
         return
     with closing(connections.instance.cursor()) as connection:
         try:
-            execute(connection, Composed(((f"CREATE TEMP TABLE {_SCRATCH} ", None), columns)))
+            execute(connection, ComposedSql(((f"CREATE TEMP TABLE {_SCRATCH} ", None), columns)))
         except ProgrammingError as error:
             error.hint = "Add an explicit cast. old_implicit_casting does not apply to table definitions."
             raise
@@ -147,8 +149,8 @@ def _check_draws(create: CreateTable) -> None:
     """Refuse a sequence in a generated column or a CHECK, since only defaults are evaluated at the gateway."""
     within = ""
     lexemes = significant(create.columns_sql)
-    for lexeme, behind in pairwise(lexemes):
-        if lexeme.upper in ("DEFAULT", "CHECK") or (lexeme.upper == "AS" and behind.text == "("):
+    for lexeme, following in pairwise(lexemes):
+        if lexeme.upper in ("DEFAULT", "CHECK") or (lexeme.upper == "AS" and following.text == "("):
             within = lexeme.upper
         elif lexeme.identifier.lower() == "nextval" and within != "DEFAULT":
             raise NotSupportedError(
@@ -158,14 +160,14 @@ def _check_draws(create: CreateTable) -> None:
             )
 
 
-def _check_steady(create: CreateTable) -> None:
+def _check_deterministic(create: CreateTable) -> None:
     """Refuse a non-deterministic CHECK, since rows that have passed it might fail it during WAL replay."""
     lexemes = significant(create.columns_sql)
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper != "CHECK":
             continue
         closing = matching_parenthesis(lexemes, index + 1)
-        call = unsteady_call(lexemes[index + 1 : closing])
+        call = volatile_call(lexemes[index + 1 : closing])
         if call is not None:
             raise NotSupportedError(
                 f"cannot call {call.text} in a CHECK constraint because its result can change",

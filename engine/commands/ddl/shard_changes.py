@@ -18,13 +18,13 @@ from ... import crashpoints
 from ...catalog.model import Catalog, PendingChange
 from ...catalog.store import decode
 from ...errors import Error, invariant
-from ...gateway.composed import Composed, execute
+from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
-from ...gateway.shards.definitions import last_change, note_change
+from ...gateway.shards.definitions import last_change, record_schema_change
 from ...storage.operations import Operation
-from ...storage.settings import Settings, deviating, for_tables, give_back, in_force
-from ...transactions.expression_indexes import makes_index
+from ...storage.settings import Settings, deviating, for_tables, overridden, restore_deviations
+from ...transactions.expression_indexes import is_create_index
 from ...transactions.writer import ShardWriter
 from .volatile_defaults import FilledColumn, filled_again
 
@@ -34,7 +34,7 @@ Writers = dict[int, ShardWriter]
 def change_shards(
     gateway: Gateway,
     connections: SessionConnections,
-    statements: Mapping[int, Sequence[Composed]],
+    statements: Mapping[int, Sequence[ComposedSql]],
     catalog_after: Callable[[Writers], Catalog],
     filled: FilledColumn | None = None,
 ) -> None:
@@ -46,48 +46,48 @@ def change_shards(
     redo(gateway)
     before = gateway.catalog
     number = before.version + 1
-    noted: Catalog | None = None
+    recorded: Catalog | None = None
     settings = connections.deviating(gateway.settings_version)
     writers: Writers = {}
     try:
         with connections.transactions.atomic(sorted(statements)) as writers:
             for home, texts in statements.items():
                 _make(writers[home], texts, settings, filled)
-                note_change(writers[home], number)
+                record_schema_change(writers[home], number)
             after = catalog_after(writers)
             invariant(after.version >= number, "a change of definitions makes a new version")
             texts_by_shard = tuple(
                 (home, tuple(text.sql for text in texts)) for home, texts in statements.items()
             )
-            noted = replace(after, pending=PendingChange(number, texts_by_shard))
-            gateway.catalogs.note(noted)
+            recorded = replace(after, pending=PendingChange(number, texts_by_shard))
+            gateway.catalogs.note(recorded)
             crashpoints.reach("ddl-noted")
     except Error as error:
         for writer in writers.values():
             with suppress(Error):
-                give_back(writer.connection, settings)
-        if noted is not None and error.is_undone:
+                restore_deviations(writer.connection, settings)
+        if recorded is not None and error.is_undone:
             with suppress(Error):
                 gateway.catalogs.publish(gateway.sequences.with_reserved(before))
-        elif noted is not None:
+        elif recorded is not None:
             # Some shards may have the change. The next startup applies it to the others.
             with suppress(Error):
-                gateway.catalogs.publish(gateway.sequences.with_reserved(noted))
+                gateway.catalogs.publish(gateway.sequences.with_reserved(recorded))
         raise
     crashpoints.reach("ddl-applied")
     gateway.catalogs.conclude(gateway.sequences.with_reserved(after))
 
 
 def _make(
-    writer: ShardWriter, texts: Iterable[Composed], settings: Settings, filled: FilledColumn | None
+    writer: ShardWriter, texts: Iterable[ComposedSql], settings: Settings, filled: FilledColumn | None
 ) -> None:
     """Run statements on a shard, and log them together with any non-deterministic values."""
     for text in texts:
         # An index is shared by all sessions, and DuckDB rebinds it when the file is reopened.
-        own = () if makes_index(text.sql) else settings
+        own = () if is_create_index(text.sql) else settings
         if text.sql.startswith("CREATE TABLE"):
             own = for_tables(own)
-        with in_force(writer.connection, own, settings):
+        with overridden(writer.connection, own, settings):
             execute(writer.connection, text)
         writer.record(Operation(text.sql, settings=own))
     if filled is not None:
@@ -114,20 +114,23 @@ def redo(gateway: Gateway) -> None:
                     settings = deviating(writers[home].connection)
                     for text in texts:
                         _make(
-                            writers[home], [Composed(((text, None),))], settings, filled_again(gateway, text)
+                            writers[home],
+                            [ComposedSql(((text, None),))],
+                            settings,
+                            filled_again(gateway, text),
                         )
-                    note_change(writers[home], pending.number)
+                    record_schema_change(writers[home], pending.number)
     gateway.catalogs.publish(replace(gateway.catalog, pending=None))
 
 
-def settled_in_standby(gateway: Gateway, noted: Catalog) -> Catalog:
+def settled_in_standby(gateway: Gateway, recorded: Catalog) -> Catalog:
     """Return a standby's catalog with its pending change concluded if the shards have it, or else reverted.
 
     Rerunning the change could fill a column with values that differ from the source's. Raises errors.Error.
     """
-    source, pending = noted.standby, noted.pending
+    source, pending = recorded.standby, recorded.pending
     if source is None or pending is None:
-        return noted
+        return recorded
     if all(last_change(gateway.instance, home) >= pending.number for home, _ in pending.statements):
-        return replace(noted, pending=None, standby=replace(source, way_back=""))
+        return replace(recorded, pending=None, standby=replace(source, way_back=""))
     return decode(source.way_back.encode())

@@ -44,7 +44,7 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
         changes.setdefault("ttl_column", "")
     settings: dict[str, Any] = before.settings | changes
     is_populated = _boolean("populated", settings.pop("populated", "") or "true")
-    is_trusted = gateway.access.may_everything(context.client) and (
+    is_trusted = gateway.access.is_unrestricted(context.client) and (
         before.is_trusted or "query" in changes or not before.query
     )
     options = TableOptions(**settings, is_populated=is_populated, is_trusted=is_trusted)
@@ -122,7 +122,7 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
 
 def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
     """Return the options of a TTL with the server's current time zone among its zones."""
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         ((zone,),) = duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")
     return options if zone in options.ttl_zones else replace(options, ttl_zones=(*options.ttl_zones, zone))
 
@@ -149,7 +149,7 @@ def check_is_query(sql: str) -> None:
 
 def _seconds_of(gateway: Gateway, interval: str, name: str) -> float:
     """Return the seconds in the positive interval given for the option `name`, counting a month as 30 days."""
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         ((seconds,),) = duck.rows(connection, "SELECT system.main.epoch(TRY_CAST(? AS INTERVAL))", [interval])
     if seconds is None or seconds <= 0:
         raise DataError(

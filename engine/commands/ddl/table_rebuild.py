@@ -16,14 +16,14 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import Error, ProgrammingError
-from ...executor.dml.volatility import unsteady_call
+from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...gateway.names import full_type_names
-from ...gateway.shards.definitions import Constraint, comments_of, constraint_called, text_of
+from ...gateway.shards.definitions import Constraint, comments_of, find_constraint, text_of
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration
-from ...parser.constraints import columns_at, is_of_table, items_of
+from ...parser.constraints import columns_at, is_table_constraint, items_of
 from ...parser.lexer import significant
 from ...parser.names import folded
 from ...parser.sequences import on_shards
@@ -33,7 +33,7 @@ _REFUSED = re.compile(
     r"^Cannot (?:drop|change|alter)|^No support for|not (?:yet )?supported(?: yet)?|^ALTER TABLE option|^TRY can",
     re.IGNORECASE,
 )
-_BEHIND_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
+_AFTER_TYPE = frozenset({"DEFAULT", "NOT", "NULL", "UNIQUE", "PRIMARY", "CHECK", "GENERATED", "REFERENCES"})
 """These keywords end a column's type. A collation is part of the type, as in PostgreSQL and DuckDB."""
 _ASIDE = "__duckraft_altered"
 
@@ -87,9 +87,9 @@ def is_refused(error: Error) -> bool:
 
 def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt | None:
     """Return the table that an ALTER TABLE produces, or None if a rebuild cannot implement the statement."""
-    if alteration.is_field or unsteady_call(alteration.item or alteration.expression) is not None:
+    if alteration.is_field or volatile_call(alteration.item or alteration.expression) is not None:
         return None
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         text, comments = text_of(connection, table) or "", comments_of(connection, table)
     text = text[columns_at(text) : text.rindex(")")]
     items = [text[item[0].start : item[-1].end] for item in items_of(significant(text))]
@@ -102,8 +102,8 @@ def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt |
             added = full_type_names(gateway, on_shards(alteration.sql(alteration.item)))
             return replace(now, items=(*now.items, added))
         case Action.DROP_CONSTRAINT:
-            with gateway.asking() as connection:
-                found = constraint_called(connection, table, alteration.path[0])
+            with gateway.internal_connection() as connection:
+                found = find_constraint(connection, table, alteration.path[0])
             return None if found is None else _without_constraint(now, found)
         case Action.DROP_COLUMN:
             return _without_column(now, folded(alteration.path[0]))
@@ -116,7 +116,7 @@ def _without_column(now: Rebuilt, name: str) -> Rebuilt:
     kept = []
     for item in now.items:
         lexemes = significant(item)
-        named = lexemes if is_of_table(lexemes) else lexemes[:1]
+        named = lexemes if is_table_constraint(lexemes) else lexemes[:1]
         if all(folded(one.identifier) != name for one in named):
             kept.append(item)
     values = {column: value for column, value in now.values.items() if folded(column) != name}
@@ -138,10 +138,10 @@ def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuil
 
     def retyped(item: str) -> str:
         lexemes = significant(item)
-        if is_of_table(lexemes) or folded(lexemes[0].identifier) != name:
+        if is_table_constraint(lexemes) or folded(lexemes[0].identifier) != name:
             return item
-        behind = next((one.start for one in lexemes[2:] if one.upper in _BEHIND_TYPE), len(item))
-        return f"{lexemes[0].text} {kind} {item[behind:]}"
+        type_end = next((one.start for one in lexemes[2:] if one.upper in _AFTER_TYPE), len(item))
+        return f"{lexemes[0].text} {kind} {item[type_end:]}"
 
     values = {column: value if folded(column) == name else old for column, old in now.values.items()}
     return replace(now, items=tuple(map(retyped, now.items)), values=values)
@@ -158,7 +158,7 @@ def _without_constraint(now: Rebuilt, constraint: Constraint) -> Rebuilt | None:
 
 def _without_key(item: str, constraint: Constraint) -> str:
     lexemes = significant(item)
-    if is_of_table(lexemes) or lexemes[0].identifier != constraint.columns[0]:
+    if is_table_constraint(lexemes) or lexemes[0].identifier != constraint.columns[0]:
         return item
     words = constraint.kind.split()
     at = next(

@@ -16,18 +16,18 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import zip_longest
 
-from ...admin.clustered import cluster_of
+from ...admin.cluster_lookup import cluster_of
 from ...admin.system_tables.protection import check_may_create_in
 from ...catalog.capture import files_avoided
 from ...catalog.definition import Shape, placements_for
-from ...catalog.model import Catalog, GroupedTable, Table, TableState
+from ...catalog.model import Catalog, DistributedTable, Table, TableState
 from ...catalog.model import Sequence as SequenceOfCatalog
 from ...errors import Error, ProgrammingError
 from ...executor.dml.job import Load
 from ...executor.dml.load import load
-from ...executor.queries.memory import room_for
+from ...executor.queries.memory import single_stream_scans_for
 from ...gateway import table_format
-from ...gateway.column_sequences import sparing_shared
+from ...gateway.column_sequences import disown_shared_sequences
 from ...gateway.composed import numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
@@ -35,7 +35,7 @@ from ...gateway.home import HOME
 from ...gateway.names import REPLACEMENT, check_name, full_type_names
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
-from ...gateway.shards.definitions import is_on
+from ...gateway.shards.definitions import exists_on_shard
 from ...gateway.shards.names import schema_on, shard_table, table_on
 from ...lazy import dataclass
 from ...parser.clauses import CreateTable, ShardClause, parse_create_table
@@ -47,11 +47,11 @@ from ...sharding import Strategy
 from ...storage import duck
 from ...storage.operations import Operation
 from ...types import Parameters, quote_identifier
-from .constraint_names import some_names
+from .catalog_foreign_keys import with_declared_keys, without_keys, without_keys_to
+from .constraint_names import stored_names
 from .declared_types import copied_columns, with_declared, with_enum_names
-from .distributed_tables import given_up
+from .distributed_tables import without_distributed_table
 from .foreign_keys import check_is_not_parent
-from .kept_keys import with_declared_keys, without_keys, without_keys_to
 from .local_keys import with_bare_shards
 from .replication_mode import checked_mode
 from .shape import can_place_rows, column_list, shape_of, strategy_of
@@ -80,15 +80,15 @@ def create_table(
             return _create_elsewhere(gateway, connections, as_duckdb(sql)[0], create, parameters)
         if create.clause.groups or create.clause.nodes:
             cluster_of(gateway)  # This raises outside a cluster, where there are no groups or nodes.
-        if not is_wanted(gateway, create):
+        if not should_create(gateway, create):
             return created(None)
-        creation, table = planned(Creation(gateway, connections, create, parameters), declared)
+        creation, table = plan_table(Creation(gateway, connections, create, parameters), declared)
         if table_format.allows_bare_shards(gateway):
             table, columns_sql = with_bare_shards(table, creation.create.columns_sql)
             creation = replace(creation, create=replace(creation.create, columns_sql=columns_sql))
         gateway.shard_files.ensure(table.placements)
         if (over_groups := gateway.catalog.grouped.get(table.key)) is not None:
-            return _replace_over_groups(creation, over_groups, table)
+            return _replace_distributed(creation, over_groups, table)
         existing = gateway.catalog.table(*table.key)
         return _build(creation, table) if existing is None else _replace(creation, existing, table)
 
@@ -98,12 +98,12 @@ def check_create(gateway: Gateway, connections: SessionConnections, sql: str, pa
     with numbered_from(sql):
         text, declared = as_duckdb(number_parameters(sql))
         create = parse_create_table(text)
-        if create.query is None and not gateway.is_elsewhere(create.name) and is_wanted(gateway, create):
+        if create.query is None and not gateway.is_elsewhere(create.name) and should_create(gateway, create):
             unsharded = replace(create, clause=ShardClause(kind="reference"))
-            planned(Creation(gateway, connections, unsharded, parameters), declared)
+            plan_table(Creation(gateway, connections, unsharded, parameters), declared)
 
 
-def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
+def should_create(gateway: Gateway, create: CreateTable) -> bool:
     """Return False if IF NOT EXISTS finds the table. Raises errors.Error if the name is not available."""
     schema, name = gateway.schema_and_name(create.name)
     if create.if_not_exists and gateway.catalog.listed_table(schema, name) is not None:
@@ -112,7 +112,7 @@ def is_wanted(gateway: Gateway, create: CreateTable) -> bool:
     return True
 
 
-def planned(
+def plan_table(
     creation: Creation,
     declared: Mapping[str, str],
     placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
@@ -130,7 +130,7 @@ def planned(
     shape = shape_of(connections, create, creation.parameters)
     columns = with_declared(shape.columns, copied_columns(gateway, create.query), declared)
     shape = replace(shape, columns=with_enum_names(gateway, columns, f"CREATE TABLE t {written}"))
-    if clause.is_silent and (connections.prefers_reference or not can_place_rows(create, shape)):
+    if clause.is_unspecified and (connections.prefers_reference or not can_place_rows(create, shape)):
         clause = replace(clause, kind="reference")
     sharded = replace(create, clause=placed(clause, shape))
     strategy = strategy_of(gateway, connections.gateway, sharded, replace(shape, keys=()))
@@ -139,7 +139,7 @@ def planned(
     table, columns_sql = with_declared_keys(gateway, table, written, shape.keys, clauses)
     check_sort_key(gateway, table, clause.sort_key)
     table = replace(
-        table, constraint_names=some_names(constraint_names(columns_sql)), sort_key=clause.sort_key
+        table, constraint_names=stored_names(constraint_names(columns_sql)), sort_key=clause.sort_key
     )
     if create.query is not None:
         columns_sql = column_list(table.columns, shape.collations)
@@ -162,7 +162,7 @@ def rebuild_table(
     names = zip_longest(existing.constraint_names, constraint_names(columns_sql), fillvalue="")
     table = replace(
         table,
-        constraint_names=some_names(old or new for old, new in names),
+        constraint_names=stored_names(old or new for old, new in names),
         foreign_keys=existing.foreign_keys,
         unique_keys=existing.unique_keys,
         sort_key=existing.sort_key,
@@ -186,11 +186,11 @@ def _new_table(
     schema, name = gateway.schema_and_name(create.name)
     check_may_create_in(schema)
     partners = [create.clause.colocate_with, *(one if one[1:] else (schema, *one) for one in parents)]
-    beside = [table for partner in partners if partner and (table := gateway.find_table(partner))]
+    colocated_tables = [table for partner in partners if partner and (table := gateway.find_table(partner))]
     # A table of this name that was dropped may have left its shadow.
     shadows = (table for shadow in gateway.catalog.resharding.shadows for table in shadow.tables)
     left = (table.placements for table in shadows if table.key == (schema.lower(), name.lower()))
-    avoided = gateway.catalog.hiding_files.union(*left)
+    avoided = gateway.catalog.reference_shadow_files.union(*left)
     return Table(
         schema,
         name,
@@ -200,7 +200,7 @@ def _new_table(
         placements_for(
             strategy,
             gateway.catalog,
-            beside=beside,
+            colocated_tables=colocated_tables,
             avoided={*avoided, *files_avoided(gateway.catalog, schema)},
         ),
         TableState.CREATING,
@@ -220,7 +220,7 @@ def drop_tables(
     """
     check_is_not_parent(gateway, tables, cascade=cascade)
     before = gateway.catalog
-    catalog = sparing_shared(gateway, gateway.catalog if catalog is None else catalog, tables)
+    catalog = disown_shared_sequences(gateway, gateway.catalog if catalog is None else catalog, tables)
     catalog, owned = without_tables(catalog, tables)
     gateway.catalogs.publish(catalog)
     finish_drop(gateway, before, tables, owned)
@@ -234,10 +234,10 @@ def finish_drop(
         gateway.sequences.hide(sequence)
     for table in tables:
         if table.is_distributed:
-            gateway.views.hide_over_groups(before.grouped[table.key])
+            gateway.views.drop_stub(before.grouped[table.key])
         else:
             gateway.views.hide(table)
-    gateway.views.show_since(before.version)
+    gateway.views.refresh_since(before.version)
     sweep(gateway, [table for table in tables if not table.is_distributed])
 
 
@@ -252,7 +252,7 @@ def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, 
         if not table.is_distributed:
             catalog = catalog.with_table(replace(table, state=TableState.DROPPING))
         elif table.key in catalog.grouped:  # A statement may name it twice.
-            catalog = given_up(catalog, catalog.grouped[table.key])
+            catalog = without_distributed_table(catalog, catalog.grouped[table.key])
     return catalog, owned
 
 
@@ -300,7 +300,7 @@ def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table
                 old = table_on(number, existing.schema, existing.name)
                 if number not in aside.placements:
                     writer.execute(f"DROP TABLE IF EXISTS {old}")
-                elif is_on(gateway.instance, aside, number):
+                elif exists_on_shard(gateway.instance, aside, number):
                     new = table_on(number, aside.schema, aside.name)
                     writer.execute(f"DROP TABLE IF EXISTS {old}")
                     writer.execute(f"ALTER TABLE {new} RENAME TO {quote_identifier(table.name)}")
@@ -320,7 +320,7 @@ def _build(creation: Creation, table: Table) -> Result:
         gateway.catalogs.publish(gateway.catalog.with_table(replace(table, state=TableState.READY)))
     except BaseException as error:
         gateway.views.hide(table)
-        _take_back(gateway, table, error)
+        _undo_creation(gateway, table, error)
         raise
     return created(count)
 
@@ -337,29 +337,29 @@ def _replace(creation: Creation, existing: Table, table: Table) -> Result:
         decided = gateway.catalog.with_table(aside).with_table(replace(existing, state=TableState.DROPPING))
         gateway.catalogs.publish(decided)
     except BaseException as error:
-        _take_back(gateway, aside, error)
+        _undo_creation(gateway, aside, error)
         raise
     finish_replacement(gateway, existing, aside)
     return created(count)
 
 
-def _replace_over_groups(creation: Creation, existing: GroupedTable, table: Table) -> Result:
+def _replace_distributed(creation: Creation, existing: DistributedTable, table: Table) -> Result:
     """Replace a distributed table with a local one. No shard has its name, so one catalog change swaps them."""
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:
         count = _make(creation, table)
         ready = replace(table, state=TableState.READY)
-        gateway.catalogs.publish(given_up(gateway.catalog, existing).with_table(ready))
+        gateway.catalogs.publish(without_distributed_table(gateway.catalog, existing).with_table(ready))
     except BaseException as error:
-        _take_back(gateway, table, error)
+        _undo_creation(gateway, table, error)
         raise
-    gateway.views.hide_over_groups(existing)
+    gateway.views.drop_stub(existing)
     gateway.views.show(table)
     return created(count)
 
 
-def _take_back(gateway: Gateway, table: Table, failure: BaseException) -> None:
+def _undo_creation(gateway: Gateway, table: Table, failure: BaseException) -> None:
     """Remove a table whose creation failed. If the disk refuses now, it is swept at the next startup."""
     if isinstance(failure, Error) and not failure.outcome_known:
         return  # The table may be complete on disk. The next startup finds out.
@@ -389,7 +389,7 @@ def _make(creation: Creation, table: Table) -> int | None:
     query = f"SELECT * FROM ({create.query}\n) AS source({names})"
     with connections.transactions.changing(""):
         job = Load(table, tuple(column.name for column in table.columns), query, creation.parameters)
-        with room_for(gateway, connections, query, creation.parameters):
+        with single_stream_scans_for(gateway, connections, query, creation.parameters):
             return load(connections, participant_of(gateway, connections, table), job).count
 
 
@@ -414,7 +414,7 @@ def _create_elsewhere(
             sqlstate="42P16",
             position=create.clause.position,
         )
-    with room_for(gateway, connections, create.query or "", parameters):
+    with single_stream_scans_for(gateway, connections, create.query or "", parameters):
         connection = duck.execute(connections.gateway, create.without_storage(sql), parameters)
         counted = duck.guarded(connection.fetchall) if create.query is not None else []
     return created(counted[0][0] if counted else None)

@@ -15,7 +15,7 @@ from dataclasses import replace
 
 from ...access.roles import RELATION, Object
 from ...catalog.model import Definition
-from ...catalog.triggers import TRIGGER, Trigger, kept_name, triggers_of, with_triggers
+from ...catalog.triggers import TRIGGER, Trigger, trigger_catalog_name, triggers_of, with_triggers
 from ...errors import Error, NotSupportedError, ProgrammingError
 from ...gateway.composed import shown_as
 from ...gateway.connections import SessionConnections
@@ -62,7 +62,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
     if table is None:
         duck.execute(connections.gateway, sql)
         return done
-    key = (TRIGGER, table.schema.lower(), kept_name(name, table.name).lower())
+    key = (TRIGGER, table.schema.lower(), trigger_catalog_name(name, table.name).lower())
     same = [one for one in triggers_of(gateway.catalog) if one.definition.key == key]
     check_spelling(name, (one.parts.name for one in same))
     if statement.kind is StatementKind.DROP:
@@ -75,8 +75,8 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
                 hint="Use duckdb_triggers() to list the triggers.",
             )
     else:
-        text = Definition(TRIGGER, table.schema, kept_name(name, table.name), _bare(gateway, sql))
-        made = _judged(gateway, text)
+        text = Definition(TRIGGER, table.schema, trigger_catalog_name(name, table.name), _bare(gateway, sql))
+        made = _validated(gateway, text)
         if not same or statement.or_replace:
             gateway.catalogs.publish(gateway.catalog.with_definition(made))
         elif not statement.if_exists:
@@ -89,7 +89,7 @@ def define_trigger(gateway: Gateway, connections: SessionConnections, statement:
     return done
 
 
-def _judged(gateway: Gateway, definition: Definition) -> Definition:
+def _validated(gateway: Gateway, definition: Definition) -> Definition:
     """Validate a trigger in DuckDB, and return it with its dependencies and normalized SQL. Raises errors.Error."""
     parts = parse_trigger(definition.sql)
     with outline(gateway) as made, shown_as(NAME, HOME):
@@ -137,7 +137,7 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
         yield
         return
     triggers = triggers_of(gateway.catalog)
-    _keep(gateway, triggers)  # A trigger orphaned by a crash must not attach to a new table.
+    _publish_triggers(gateway, triggers)  # A trigger orphaned by a crash must not attach to a new table.
     targets = _targets(gateway, statement)
     if statement.kind is StatementKind.ALTER:
         left = [_altered(one, statement.alteration, targets) for one in triggers]
@@ -150,10 +150,10 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
             ]
             _check_unneeded(others, targets | {(RELATION, *one.key) for one in owned})
     yield
-    _keep(gateway, triggers_of(with_triggers(gateway.catalog, left)))
+    _publish_triggers(gateway, triggers_of(with_triggers(gateway.catalog, left)))
 
 
-def _keep(gateway: Gateway, triggers: list[Trigger]) -> None:
+def _publish_triggers(gateway: Gateway, triggers: list[Trigger]) -> None:
     changed = with_triggers(gateway.catalog, triggers)
     if changed is not gateway.catalog:
         gateway.catalogs.publish(changed)
@@ -177,7 +177,7 @@ def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
     for target in sorted(targets):
         needing = [one for one in triggers if target in one.definition.needs]
         if needing:
-            raise _in_the_way("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
+            raise _dependency_error("drop", target, needing, "Drop the trigger first, or use DROP … CASCADE.")
 
 
 def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> Trigger:
@@ -192,7 +192,7 @@ def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> 
         has_rows = target == trigger.table and (trigger.parts.old_table or trigger.parts.new_table)
         is_needed = (has_rows or target in trigger.definition.needs) and breaks_body
         if is_needed or (target == trigger.table and alteration.action is Action.RENAME):
-            raise _in_the_way(
+            raise _dependency_error(
                 "alter", target, [trigger], "Drop the trigger first, and recreate it afterward."
             )
     if alteration.renamed_column is None or trigger.table not in targets:
@@ -203,7 +203,7 @@ def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> 
     return replace(trigger, definition=replace(before, sql=texts[0], shown=texts[1]))
 
 
-def _in_the_way(verb: str, target: Object, triggers: list[Trigger], hint: str) -> ProgrammingError:
+def _dependency_error(verb: str, target: Object, triggers: list[Trigger], hint: str) -> ProgrammingError:
     return ProgrammingError(
         f'Cannot {verb} entry "{target[2]}" because there are entries that depend on it.',
         sqlstate="2BP01",

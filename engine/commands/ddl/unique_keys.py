@@ -15,7 +15,7 @@ from itertools import count
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
-from ...executor.dml.volatility import unsteady_call
+from ...executor.dml.volatility import volatile_call
 from ...gateway.composed import at_position, shown_as
 from ...gateway.gateway import Gateway
 from ...gateway.shards.definitions import default_name, nullable_columns
@@ -28,7 +28,7 @@ from .local_keys import local_key, spelled
 _SCRATCH = "__duckraft_keyed"
 
 
-def is_kept(table: Table, clause: UniqueClause) -> bool:
+def belongs_in_catalog(table: Table, clause: UniqueClause) -> bool:
     """Return whether a new constraint belongs in the catalog, and not in the DDL for the shards or groups."""
     return table.has_bare_shards or is_global(table, clause)
 
@@ -74,7 +74,7 @@ def check_constraint(gateway: Gateway, table: Table, kind: KeyKind, columns: Seq
 def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause) -> UniqueKey:
     """Validate a unique index and return its key. Raises errors.Error."""
     for text in (*clause.parts, clause.condition):
-        _check_steady(gateway, table, text)
+        _check_deterministic(gateway, table, text)
     check_index(gateway, table, clause)
     columns = spelled(table, clause.columns)
     return UniqueKey(name, KeyKind.INDEX, columns, () if all(columns) else clause.parts, clause.condition)
@@ -97,7 +97,7 @@ def free_name(table: Table, given: str | None, usual: str, taken: Collection[str
 
     `taken` holds the names of DuckDB's constraints. Raises ProgrammingError.
     """
-    known = {name.lower() for name in (*taken, *(key.name for key in table.kept_keys))}
+    known = {name.lower() for name in (*taken, *(key.name for key in table.enforced_keys))}
     if given is None:
         return next(name for number in count() if (name := f"{usual}{number or ''}").lower() not in known)
     if given.lower() in known:
@@ -130,17 +130,17 @@ def with_renamed(key: UniqueKey, before: str, after: str) -> UniqueKey:
 def empty_copy(gateway: Gateway, table: Table, constraint: str = "") -> Iterator[duck.Connection]:
     """Yield a connection with an empty temporary table of the same name and columns, on which DuckDB validates DDL."""
     columns = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in table.columns)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         duck.execute(connection, f"CREATE TEMP TABLE {quote_identifier(table.name)} ({columns}{constraint})")
         yield connection
 
 
-def _check_steady(gateway: Gateway, table: Table, text: str) -> None:
+def _check_deterministic(gateway: Gateway, table: Table, text: str) -> None:
     """Refuse an expression that may have another value for another session, or later."""
     lexemes = significant(text)
     zoned = {column.name.lower() for column in table.columns if column.type.endswith("WITH TIME ZONE")}
     why = None
-    if (call := unsteady_call(lexemes)) is not None:
+    if (call := volatile_call(lexemes)) is not None:
         why = f"call {call.text}"
     elif gateway.calls_macro(text):
         why = "call a macro, because macros can be replaced"

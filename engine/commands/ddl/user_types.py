@@ -23,7 +23,7 @@ _CASTS = frozenset({"CAST", "TRY_CAST"})
 _Types = Mapping[tuple[str, str], str]
 
 
-class _Known:
+class _TypeCache:
     """This class caches the SQL of one database's user-defined types, by case-folded schema and name."""
 
     def __init__(self, gateway: Gateway) -> None:
@@ -39,9 +39,9 @@ class _Known:
         return types
 
 
-def written_out(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
+def inline_user_types(gateway: Gateway, text: str, *, is_columns: bool = False) -> str:
     """Inline the user-defined types in a statement or, with `is_columns`, in a CREATE TABLE column list."""
-    return with_types_replaced(gateway, text, gateway.shared(_Known).types(), is_columns=is_columns)
+    return with_types_replaced(gateway, text, gateway.shared(_TypeCache).types(), is_columns=is_columns)
 
 
 def with_types_replaced(
@@ -54,11 +54,11 @@ def with_types_replaced(
     reader = Reader(text)
     starts = {*_of_casts(reader), *(_of_columns(reader) if is_columns else _of_alteration(reader))}
     pieces, position = [], 0
-    for first, behind, name in sorted(found for start in starts for found in _names_in(reader, start)):
+    for first, end, name in sorted(found for start in starts for found in _names_in(reader, start)):
         schema, last = gateway.schema_and_name(name if name[1:] else (default_schema, *name))
         if (body := types.get((schema.lower(), last.lower()))) is not None:
             pieces += [text[position : reader.lexemes[first].start], body]
-            position = reader.lexemes[behind - 1].end
+            position = reader.lexemes[end - 1].end
     return "".join([*pieces, text[position:]])
 
 
@@ -91,10 +91,10 @@ def _names_in(reader: Reader, start: int) -> Iterator[tuple[int, int, tuple[str,
     found = name_at(reader.lexemes, start) if start < reader.end else None
     if found is None:
         return
-    name, behind = found
-    if reader.symbol(behind) != "(":
-        yield start, behind, name
+    name, end = found
+    if reader.symbol(end) != "(":
+        yield start, end, name
     elif reader.word(start) in ("STRUCT", "ROW", "UNION", "MAP"):
         has_fields = reader.word(start) != "MAP"
-        for first, _ in reader.listed(behind + 1, reader.closing(behind) or behind):
+        for first, _ in reader.listed(end + 1, reader.closing(end) or end):
             yield from _names_in(reader, first + has_fields)

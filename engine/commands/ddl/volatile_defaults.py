@@ -11,7 +11,7 @@ from dataclasses import replace
 from ...catalog.model import Table
 from ...errors import NotSupportedError
 from ...executor.dml.identity import Identity, identity_of, matched, old_name
-from ...executor.dml.volatility import unsteady_call
+from ...executor.dml.volatility import volatile_call
 from ...gateway.columns import insertable_columns
 from ...gateway.gateway import Gateway
 from ...gateway.participants.logged_rows import logged_rows
@@ -55,7 +55,7 @@ class FilledColumn:
 def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> FilledColumn | None:
     """Return the column that an ALTER TABLE fills non-deterministically, or None. Raises NotSupportedError."""
     fills = alteration.action in (Action.ADD_COLUMN, Action.SET_TYPE)
-    call = unsteady_call(alteration.item or alteration.expression) if fills else None
+    call = volatile_call(alteration.item or alteration.expression) if fills else None
     if call is None:
         return None
     name = alteration.path[0]

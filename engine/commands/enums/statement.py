@@ -11,16 +11,16 @@ from dataclasses import field
 from ...catalog.model import Definition, Table
 from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...executor.context import Context
-from ...executor.dml.subtransactions import as_one
+from ...executor.dml.subtransactions import atomic_block
 from ...executor.remote.read_consistency import catch_up
 from ...gateway.columns import described_columns
 from ...gateway.composed import at_position
-from ...gateway.connections.reach import reached
+from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.gateway import Gateway
+from ...gateway.key_descriptions import foreign_key_clause
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import constraints_of, indexes_of
 from ...gateway.shards.names import user_table
-from ...gateway.shown_keys import whole_text
 from ...lazy import dataclass
 from ...parser.enums import (
     Action,
@@ -52,7 +52,7 @@ def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Resul
     gateway = context.gateway
     context.connections.transactions.check_usable()
     catch_up(context)
-    with as_one(context), at_position(None):
+    with atomic_block(context), at_position(None):
         # This checks the privilege and locks out other DDL, so that the catalog stays as it is read below.
         definition = _find(gateway, name)
         context.run(_comment_on(gateway, definition, _name(definition))).close()
@@ -114,8 +114,8 @@ def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
     for key in table.foreign_keys:
         if converted.intersection(map(str.lower, key.columns)):  # Its two sides are converted one at a time.
             steps.before.append(f"{alter} DROP CONSTRAINT {quote_identifier(key.name)}")
-            steps.after.append(f"{alter} ADD {whole_text(None, key)}")
-    with gateway.asking(about_rows=False) as connection:
+            steps.after.append(f"{alter} ADD {foreign_key_clause(None, key)}")
+    with gateway.internal_connection(about_rows=False) as connection:
         checks = [one for one in constraints_of(connection, table) if one.kind == "CHECK"]
     for check in checks:
         text = change.rewritten(check.text, [table], f'constraint "{check.name}" of table "{table.name}"')
@@ -144,7 +144,7 @@ def _conversion(change: EnumChange, table: Table, column: Column) -> str:
 
 def _check_table(change: EnumChange, table: Table) -> None:
     """Raises ProgrammingError if an index or a generated column would have to be rewritten."""
-    with change.gateway.asking(about_rows=False) as connection:
+    with change.gateway.internal_connection(about_rows=False) as connection:
         texts = {f'index "{one.name}"': one.sql for one in indexes_of(connection, table)}
     texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
     for index in table.indexes:
@@ -161,7 +161,7 @@ def _definitions(change: EnumChange) -> Iterator[str]:
     catalog = change.gateway.catalog
 
     def rewritten(sql: str, what: str) -> str:
-        return change.rewritten(sql, reached(sql, catalog, catalog.listed_tables()), what)
+        return change.rewritten(sql, reachable_tables(sql, catalog, catalog.listed_tables()), what)
 
     for (_, name), options in catalog.options.items():
         if rewritten(options.query, what := f'materialized view "{name}"') != options.query:

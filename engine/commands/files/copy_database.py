@@ -8,12 +8,12 @@ from pathlib import Path
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
 from ...gateway.home import HOME
-from ...gateway.outline import NAME, Outlined, comments, outline, scratch, written_outline
+from ...gateway.outline import NAME, OutlineTable, comments, export_outline, outline, scratch
 from ...gateway.results.result import Result
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier, quote_string
-from .distributed_rows import one_moment, rows_of
+from .distributed_rows import database_snapshot, rows_of
 from .import_database import all_or_nothing, run_all, run_schema
 
 _COMMENTED = {
@@ -52,7 +52,7 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
         context.connections.snapshots.begin_snapshot(connection)
         try:
             filled = tables if "DATA" in parts else []
-            with one_moment(context, connection, filled):
+            with database_snapshot(context, connection, filled):
                 if "SCHEMA" in parts:
                     duck.execute(
                         connection, f"COPY FROM DATABASE {NAME} TO {quote_identifier(target)} (SCHEMA)"
@@ -84,9 +84,9 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
             run_all(context, inserts if "SCHEMA" in parts else ["BEGIN", *inserts, "COMMIT"])
 
 
-def _written(connection: duck.Connection) -> tuple[str, list[Outlined]]:
+def _written(connection: duck.Connection) -> tuple[str, list[OutlineTable]]:
     with tempfile.TemporaryDirectory() as folder:
-        return written_outline(connection, Path(folder))
+        return export_outline(connection, Path(folder))
 
 
 def _comments(connection: duck.Connection, database: str) -> list[str]:
@@ -104,11 +104,11 @@ def _comments(connection: duck.Connection, database: str) -> list[str]:
     ]
 
 
-def _name(table: Outlined, *database: str) -> str:
+def _name(table: OutlineTable, *database: str) -> str:
     return ".".join(map(quote_identifier, (*database, *table.name)))
 
 
-def _insert(table: Outlined, target: str, source: str) -> str:
+def _insert(table: OutlineTable, target: str, source: str) -> str:
     """Return an INSERT that copies all rows of `source` into `target`."""
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     return f"INSERT INTO {target} ({columns}) SELECT {columns} FROM {source}"

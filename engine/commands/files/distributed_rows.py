@@ -11,18 +11,20 @@ from contextlib import closing, contextmanager
 
 from ... import interruption
 from ...executor.context import Context
-from ...gateway.connections.transport import arrived, leaving
+from ...gateway.connections.transport import decoding_list, encoding_list
 from ...gateway.home import HOME
-from ...gateway.outline import Outlined
+from ...gateway.outline import OutlineTable
 from ...gateway.results.query_start import exactly
 from ...storage import duck
-from ...storage.arriving import arriving
-from ...storage.rows import HANDED_IN
+from ...storage.input_stream import registered_stream
+from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 
 
 @contextmanager
-def one_moment(context: Context, connection: duck.Connection, tables: Iterable[Outlined]) -> Iterator[None]:
+def database_snapshot(
+    context: Context, connection: duck.Connection, tables: Iterable[OutlineTable]
+) -> Iterator[None]:
     """Make `rows_of` read all tables from one consistent snapshot inside the block. Raises errors.Error.
 
     `connection` must have begun a snapshot and not used it yet. The caller must prevent DDL and, in a transaction
@@ -39,19 +41,19 @@ def one_moment(context: Context, connection: duck.Connection, tables: Iterable[O
         if transactions.explicit is not None:
             # Take no locks against DDL: a session that holds them would be waiting for the caller.
             transactions.explicit.keeps_definitions = True
-        transactions.snapshots.along = connection
+        transactions.snapshots.companion = connection
         try:
             context.run("SELECT 1").fetchall()  # The first statement takes the snapshot.
         finally:
-            transactions.snapshots.along = None
+            transactions.snapshots.companion = None
         yield
     finally:
-        with interruption.undisturbed():
+        with interruption.uninterruptible():
             context.run("ROLLBACK").close()
 
 
 @contextmanager
-def rows_of(context: Context, connection: duck.Connection, table: Outlined) -> Iterator[str]:
+def rows_of(context: Context, connection: duck.Connection, table: OutlineTable) -> Iterator[str]:
     """Yield a FROM item by which one statement can read a local or distributed table. Raises errors.Error.
 
     The statement runs on `connection`, which must not be one of the session's.
@@ -60,10 +62,10 @@ def rows_of(context: Context, connection: duck.Connection, table: Outlined) -> I
     if context.gateway.find_grouped(table.name) is None:
         yield f"{HOME}.{name}"
         return
-    result = context.run_for(exactly, f"SELECT {leaving(table.columns)} FROM {name}")
+    result = context.run_for(exactly, f"SELECT {encoding_list(table.columns)} FROM {name}")
     with (
         closing(result),
         result.fetch_record_batch() as rows,
-        arriving(connection, HANDED_IN, rows.schema, rows),
+        registered_stream(connection, INPUT_ROWS, rows.schema, rows),
     ):
-        yield f"(SELECT {arrived(table.columns, {})} FROM {quote_identifier(HANDED_IN)})"
+        yield f"(SELECT {decoding_list(table.columns, {})} FROM {quote_identifier(INPUT_ROWS)})"

@@ -17,21 +17,21 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from ...admin.system_tables.grouped import clause_of
+from ...admin.system_tables.distributed import clause_of
 from ...errors import NotSupportedError, ProgrammingError
 from ...executor.context import Context
 from ...executor.uncommitted_ddl import all_committed
 from ...gateway.home import HOME
 from ...gateway.outline import (
-    Outlined,
+    OutlineTable,
     comments,
+    export_outline,
     foreign_keys,
-    left_out,
-    loading,
+    missing_view_comment,
     outline,
+    parse_load_statement,
     scratch,
     triggers,
-    written_outline,
 )
 from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
@@ -45,13 +45,13 @@ from ...parser.split import split_script
 from ...parser.statement import Statement
 from ...storage import duck
 from ...storage.directory import file_error
-from ...storage.file_types import loses, written
-from ...storage.text_files.small import read_script
+from ...storage.file_types import export_expression, is_lossy
+from ...storage.text_files.small_files import read_script
 from ...transactions.transaction import Transaction
 from ...types import Parameters, quote_identifier, quote_string
-from ..ddl.definitions import changing_definitions
+from ..ddl.definitions import locked_for_ddl
 from .copy_database import copy_database
-from .distributed_rows import one_moment, rows_of
+from .distributed_rows import database_snapshot, rows_of
 from .import_database import (
     EXACT,
     EXACT_MARK,
@@ -113,7 +113,7 @@ def pragma(context: Context, parsed: Configuration) -> Result | None:
 
 def _export_own(context: Context, transaction: Transaction, statement: Statement) -> Result:
     """Export the database as a transaction sees it. Like DDL, the export reads through other connections."""
-    if context.at_primary.transaction is not None or not transaction.isolation.sees_anew:
+    if context.at_primary.transaction is not None or not transaction.isolation.has_statement_snapshots:
         raise NotSupportedError(
             "EXPORT can run inside a transaction block only at READ COMMITTED and on the primary",
             sqlstate="25001",
@@ -123,7 +123,7 @@ def _export_own(context: Context, transaction: Transaction, statement: Statement
         # Each table is read by a separate statement.
         context.run(f"LOCK TABLE {names} IN SHARE MODE").close()
     if transaction.has_written or transaction.defines:
-        with changing_definitions(context, statement):
+        with locked_for_ddl(context, statement):
             pass  # This makes the transaction's rows visible to other connections.
     return _export(context, statement)
 
@@ -138,17 +138,17 @@ def _export(context: Context, statement: Statement) -> Result:
     with (
         all_committed(context),
         outline(context.gateway) as made,
-        _coming_into(directory) as folder,
+        _staging_directory(directory) as folder,
     ):
-        reading, suffix = _reading(context, folder, parts.options_sql)
-        schema, tables = written_outline(made.connection, folder)
+        reading, suffix = _load_options(context, folder, parts.options_sql)
+        schema, tables = export_outline(made.connection, folder)
         said = "".join(f"{comment.sql};\n" for comment in comments(context.gateway, made.connection))
-        missing = "".join(f"{left_out(view)}\n" for view in made.missing)
+        missing = "".join(f"{missing_view_comment(view)}\n" for view in made.missing)
         loads = _write_rows(context, made.connection, folder, tables, suffix, parts.copy_options)
         (folder / LOAD).write_text(
             "".join(
                 f"COPY {table.sql} FROM {quote_string(f'{directory}/{table.stem}{suffix}')}"
-                f" {_for_rows(reading, size)}{mark};\n"
+                f" {_with_max_line_size(reading, size)}{mark};\n"
                 for table, size, mark in loads
             )
         )
@@ -159,7 +159,7 @@ def _export(context: Context, statement: Statement) -> Result:
 
 
 @contextmanager
-def _coming_into(directory: Path) -> Iterator[Path]:
+def _staging_directory(directory: Path) -> Iterator[Path]:
     """Yield a staging directory whose files are moved into `directory` only if the block succeeds.
 
     `schema.sql` is moved last, because it marks an export as complete. Raises OperationalError.
@@ -189,7 +189,7 @@ def _coming_into(directory: Path) -> Iterator[Path]:
         raise
 
 
-def _reading(context: Context, folder: Path, options: str) -> tuple[str, str]:
+def _load_options(context: Context, folder: Path, options: str) -> tuple[str, str]:
     """Return the COPY FROM options and the file suffix that DuckDB uses for an export with `options`."""
     place = folder / "sample"
     with scratch(context.gateway, "duckraft_sample") as connection:
@@ -197,11 +197,11 @@ def _reading(context: Context, folder: Path, options: str) -> tuple[str, str]:
         duck.execute(connection, f"EXPORT DATABASE duckraft_sample TO {quote_string(str(place))}{options}")
     (load,) = split_script(read_script(place / LOAD)).all_statements()
     shutil.rmtree(place)
-    parts = loading(load.text)
+    parts = parse_load_statement(load.text)
     return load.text[parts.file_start + len(parts.file) :].strip(), Path(parts.file[1:-1]).name[1:]
 
 
-def _for_rows(reading: str, longest_bytes: int) -> str:
+def _with_max_line_size(reading: str, longest_bytes: int) -> str:
     """Add `max_line_size` to COPY FROM options if CSV rows need it. `longest_bytes` is 0 for other formats."""
     if longest_bytes <= _LONGEST_ROW_BYTES:
         return reading
@@ -212,24 +212,24 @@ def _write_rows(
     context: Context,
     connection: duck.Connection,
     folder: Path,
-    tables: list[Outlined],
+    tables: list[OutlineTable],
     suffix: str,
     options: tuple[str, str],
-) -> list[tuple[Outlined, int, str]]:
+) -> list[tuple[OutlineTable, int, str]]:
     """Write the tables' files.
 
     Return each table with a bound on its longest CSV row, and the suffix for its statement in `load.sql`.
     """
     file_format, writing = options
     inexact = {
-        table.sql for table in tables if any(loses(column.type, file_format) for column in table.columns)
+        table.sql for table in tables if any(is_lossy(column.type, file_format) for column in table.columns)
     }
     exact = f"export_{uuid.uuid4().hex}"
     if inexact:
         duck.execute(connection, f"ATTACH {quote_string(str(folder / EXACT))} AS {exact}")
 
-    def write(table: Outlined) -> None:
-        columns = ", ".join(written(column, file_format) for column in table.columns)
+    def write(table: OutlineTable) -> None:
+        columns = ", ".join(export_expression(column, file_format) for column in table.columns)
         file = quote_string(f"{folder}/{table.stem}{suffix}")
         with rows_of(context, connection, table) as source:
             duck.execute(connection, f"COPY (SELECT {columns} FROM {source}) TO {file} {writing}")
@@ -247,7 +247,7 @@ def _write_rows(
     context.connections.transactions.check_layout()
     context.connections.snapshots.begin_snapshot(connection)
     try:
-        with one_moment(context, connection, tables):
+        with database_snapshot(context, connection, tables):
             for table in tables:
                 write(table)
         duck.execute(connection, "COMMIT")
@@ -260,7 +260,7 @@ def _write_rows(
     return [(table, sizes[table.sql], f" {EXACT_MARK}" if table.sql in inexact else "") for table in tables]
 
 
-def _longest_row_bytes(context: Context, connection: duck.Connection, table: Outlined) -> int:
+def _longest_row_bytes(context: Context, connection: duck.Connection, table: OutlineTable) -> int:
     """Return an upper bound on a table's CSV row size, assuming that every character is a quote and is doubled."""
     sizes = " + ".join(
         f"coalesce(2 * system.main.strlen(CAST({quote_identifier(column.name)} AS VARCHAR)), 0) + 3"

@@ -21,8 +21,8 @@ from ...parser.insert import parse_insert
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage import duck
-from ...storage.text_files.doubts import Reading, notices
-from ...storage.text_files.sample import files_meant, take_sample
+from ...storage.text_files.ambiguities import FileRead, notices
+from ...storage.text_files.sample import matching_files, take_sample
 from ...types import Column, Parameters, Row
 
 _DELIMITERS = ("delim", "delimiter", "sep", "separator")
@@ -32,11 +32,11 @@ _ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
 def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
     """Add notices about the guesses made for the files that a statement is about to read."""
     try:
-        found = list(_readings(context, statement.in_words(statement.numbered.text), parameters))
+        found = list(_readings(context, statement.with_text(statement.numbered.text), parameters))
     except Error:
         return  # The statement itself reports the error.
     for name, reading in found:
-        files = files_meant(name, "json" if reading.is_json else "csv")
+        files = matching_files(name, "json" if reading.is_json else "csv")
         sample = take_sample(files[0]) if files else None
         if sample is not None:
             context.notices.extend(notices(sample, reading))
@@ -44,7 +44,7 @@ def add_notices(context: Context, statement: Statement, parameters: Parameters) 
 
 def _readings(
     context: Context, statement: Statement, parameters: Parameters
-) -> Iterator[tuple[str, Reading]]:
+) -> Iterator[tuple[str, FileRead]]:
     """Yield the name of each file that a statement reads, and how it is read."""
     gateway, text = context.gateway, statement.text
     if statement.kind is StatementKind.COPY_FROM:
@@ -52,7 +52,7 @@ def _readings(
         if copied is not None and copied.kind == "json":
             yield (
                 text_of(copied.file, parameters),
-                Reading(
+                FileRead(
                     partial(_read, gateway, copied.query, parameters), frozenset(copied.options), is_json=True
                 ),
             )
@@ -69,7 +69,7 @@ def _readings(
         if source.kind == "json":
             yield (
                 text_of(source.files[0].text, parameters),
-                Reading(read, frozenset(source.options), is_json=True),
+                FileRead(read, frozenset(source.options), is_json=True),
             )
         else:
             options = {name: option.value for name, option in source.options.items()}
@@ -82,8 +82,8 @@ def _reading(
     filled: Sequence[Column],
     *,
     has_types: bool,
-) -> Reading:
-    return Reading(read, frozenset(options), delimiter_of(options), filled, has_types)
+) -> FileRead:
+    return FileRead(read, frozenset(options), delimiter_of(options), filled, has_types)
 
 
 def delimiter_of(options: Mapping[str, str]) -> str | None:
@@ -95,7 +95,7 @@ def delimiter_of(options: Mapping[str, str]) -> str | None:
 def _read(
     gateway: Gateway, query: str, parameters: Parameters, count: int
 ) -> tuple[Sequence[Column], Sequence[Row]]:
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         duck.execute(connection, f"SELECT * FROM ({query}\n) LIMIT {count}", parameters_in(query, parameters))
         return columns_of(connection), duck.guarded(connection.fetchall)
 

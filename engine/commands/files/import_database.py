@@ -18,10 +18,10 @@ from ... import interruption
 from ...errors import DataError, Error, Notice, NotSupportedError, OperationalError, ProgrammingError
 from ...executor.context import Context
 from ...executor.dml.copy_from import format_of
-from ...executor.dml.subtransactions import as_one, trying
+from ...executor.dml.subtransactions import atomic_block, under_savepoint
 from ...gateway.composed import at_position
 from ...gateway.home import HOME
-from ...gateway.outline import loading
+from ...gateway.outline import parse_load_statement
 from ...gateway.results.result import Result
 from ...parser.classify import CREATE_OBJECT, StatementKind
 from ...parser.constraints import without_foreign_keys
@@ -80,7 +80,9 @@ def import_database(context: Context, command: Statement) -> Result:
             f'cannot import this export while "{current}" is the current schema',
             hint=f"USE {HOME} first.",
         )
-    loads = [(statement, loading(statement.text)) for statement in split_script(load).all_statements()]
+    loads = [
+        (statement, parse_load_statement(statement.text)) for statement in split_script(load).all_statements()
+    ]
     keys = _KEY.findall(schema)
     keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
     bare = _TRIGGER.sub("", _KEY.sub("", schema))
@@ -93,7 +95,7 @@ def import_database(context: Context, command: Statement) -> Result:
             if _place(parts.name) in tables:
                 _load(context, directory, statement, parts)
         others = [one for one in loads if _place(one[1].name) not in tables]
-        with as_one(context) if others else nullcontext():
+        with atomic_block(context) if others else nullcontext():
             for statement, parts in others:
                 _load(context, directory, statement, parts)
         run_all(context, keys)
@@ -109,7 +111,7 @@ def _make_trigger(context: Context, text: str) -> None:
     except ValueError:
         raise DataError(f"could not parse a trigger in {SCHEMA}: {text}", sqlstate="22000") from None
     try:
-        with trying(context):
+        with under_savepoint(context):
             _run(context, sql)
     except ProgrammingError as error:
         context.notices.append(
@@ -146,7 +148,7 @@ def all_or_nothing(context: Context) -> Iterator[Made]:
     try:
         yield made
     except BaseException as error:
-        with interruption.undisturbed():
+        with interruption.uninterruptible():
             left = _drop(context, made)
         if isinstance(error, Error) and left:
             error.detail = f"{error.detail or ''}\nCould not drop: {', '.join(left)}.".strip()
@@ -172,7 +174,7 @@ def run_schema(
         failed: list[tuple[StatementText, Error]] = []
         for statement in waiting:
             try:
-                with trying(context):
+                with under_savepoint(context):
                     _define(context, statement, made, keys_later, may_spread=may_spread)
             except Error as error:
                 if error.sqlstate not in _MISSING:

@@ -29,11 +29,11 @@ from ...parser.insert import CopyParts, parse_copy
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...storage.directory import file_error
-from ...storage.text_files import blank_lines, refusals
-from ...storage.text_files.cleaning import check_is_text, mixes_line_ends, needs_copy, write_copy
-from ...storage.text_files.encoding import OTHER, UTF_8, codec_of, looks_like, refusal
-from ...storage.text_files.grid import take_grid
-from ...storage.text_files.sample import Sample, files_meant, local_name, take_sample
+from ...storage.text_files import blank_lines, load_errors
+from ...storage.text_files.clean_copy import check_is_text, mixes_line_ends, needs_copy, write_copy
+from ...storage.text_files.encoding import FALLBACK_ENCODING, UTF_8, codec_of, detect_encoding, not_utf8_error
+from ...storage.text_files.grid import parse_csv_grid
+from ...storage.text_files.sample import Sample, local_name, matching_files, take_sample
 from ...types import Parameters, quote_identifier, quote_string
 from .file_notices import add_notices, delimiter_of, text_of
 
@@ -48,7 +48,7 @@ def reading_files(
     is_copy = statement.kind is StatementKind.COPY_FROM
     files = _Files(context)
     text, parameters = (files.copy if is_copy else files.query)(statement.text, parameters)
-    readable = statement.in_words(text)
+    readable = statement.with_text(text)
     add_notices(context, readable, parameters)
     try:
         yield readable, parameters
@@ -81,7 +81,7 @@ class _Files:
         """This pairs each path prefix of the copies with that of the original files."""
         self._paths: dict[str, str] = {}
         """This maps the paths that DuckDB reads to the original file names."""
-        self._load: refusals.Load | None = None
+        self._load: load_errors.Load | None = None
         drop_copies(context)
 
     def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
@@ -108,7 +108,7 @@ class _Files:
                 if option is not None:
                     edits.append((option.start, option.end, ""))
             elif option is not None and source.kind == "csv":
-                edits.append((option.start, option.end, f", encoding = {_as_duckdb_has_it(option.value)}"))
+                edits.append((option.start, option.end, f", encoding = {_duckdb_encoding(option.value)}"))
         if not edits:
             return sql, parameters
         for start, end, written in sorted(edits, reverse=True):
@@ -138,7 +138,7 @@ class _Files:
             file = quote_string(copy[0])
             options.pop("encoding", None)
         elif "encoding" in options and kind == "csv":
-            options["encoding"] = _as_duckdb_has_it(options["encoding"])
+            options["encoding"] = _duckdb_encoding(options["encoding"])
         columns = parts.columns
         if (by_name or matches) and kind != "json":
             columns = self._columns(parts, file, options, by_name=by_name)
@@ -147,7 +147,7 @@ class _Files:
                 filled = filled_columns(
                     self._context.gateway, self._context.connections.gateway, replace(parts, columns=columns)
                 )
-                self._load = refusals.Load(filled, delimiter_of(options), options)
+                self._load = load_errors.Load(filled, delimiter_of(options), options)
         if options == dict(parts.options) and copy is None:
             return sql, parameters
         listed = "" if columns is None else f" ({', '.join(map(quote_identifier, columns))})"
@@ -174,18 +174,18 @@ class _Files:
     def explained(self, error: Error, *, is_copy: bool) -> Error:
         """Rewrite an error so that it explains the problem in terms of the user's original file."""
         if self._load is not None and not _WRONG_ENCODING.search(error.message):
-            error = refusals.explained(error, self._paths, self._load)
+            error = load_errors.explain_load_error(error, self._paths, self._load)
         for copy, name in self._renamed:
             error.message = error.message.replace(copy, name)
         if _WRONG_ENCODING.search(error.message):
             for path in self._files:
                 sample = take_sample(path)
-                found = UTF_8 if sample is None else looks_like(sample.head)
+                found = UTF_8 if sample is None else detect_encoding(sample.head)
                 if found == UTF_8 and len(self._files) == 1:
-                    found = OTHER  # The invalid bytes must be in later lines.
+                    found = FALLBACK_ENCODING  # The invalid bytes must be in later lines.
                 if found != UTF_8:
                     hint = "Specify the encoding, for example encoding = 'windows-1252', or save the file as UTF-8."
-                    return refusal(path.name, found, hint)
+                    return not_utf8_error(path.name, found, hint)
         is_about_file = error.sqlstate == "58030" or (is_copy and error.sqlstate == "22023")
         if len(self._read) == 1 and is_about_file and self._read[0] not in error.message:
             error.message = f"{self._read[0]}: {error.message}"
@@ -230,7 +230,7 @@ class _Files:
         skips = "skip" in options
         flawed: dict[Path, bool | None] = {}
         for name in names:
-            files = files_meant(name, "json" if is_json else "csv")
+            files = matching_files(name, "json" if is_json else "csv")
             if not files and Path(local_name(name)).is_dir():
                 raise OperationalError(
                     f"{name} is a directory",
@@ -247,9 +247,9 @@ class _Files:
         self._context.file_copies.append(root)
         # Mirror the directory structure, since paths may encode partitions and patterns must match the same files.
         self._renamed += [(f"{root}/here/", ""), (f"{root}/top/", "/")]
-        self._paths = {_place(root, str(file)): str(file) for file in flawed}
+        self._paths = {_copy_path(root, str(file)): str(file) for file in flawed}
         for file, is_flawed in flawed.items():
-            copy = Path(_place(root, str(file)))
+            copy = Path(_copy_path(root, str(file)))
             try:
                 copy.parent.mkdir(parents=True, exist_ok=True)
                 if is_flawed or codec not in (None, UTF_8):
@@ -263,7 +263,7 @@ class _Files:
                     copy.symlink_to(file.absolute())
             except OSError as error:
                 raise file_error(error, f"could not create a UTF-8 copy of {file.name}") from None
-        return [_place(root, local_name(name)) for name in names]
+        return [_copy_path(root, local_name(name)) for name in names]
 
 
 def _is_flawed(path: Path, codec: str | None, options: Mapping[str, str], *, is_json: bool) -> bool | None:
@@ -291,7 +291,7 @@ def _blank_lines(sample: Sample | None, options: Mapping[str, str]) -> blank_lin
     is_everywhere = given is not None and is_on(blank_lines.OPTION, given)
     if sample is None or (given is not None and not is_everywhere):
         return None
-    grid = take_grid(sample, delimiter_of(options))
+    grid = parse_csv_grid(sample, delimiter_of(options))
     if grid is None or grid.width == 1:  # With one column, a blank line is a value.
         return None
     quote = options.get("quote", "")[1:2] or '"'
@@ -302,14 +302,14 @@ def _mixes_line_ends(sample: Sample, codec: str | None, *, is_json: bool) -> boo
     return not is_json and codec in (None, UTF_8) and mixes_line_ends(sample)
 
 
-def _place(root: Path, name: str) -> str:
+def _copy_path(root: Path, name: str) -> str:
     """Return the path under `root` for the copy of a file or a pattern."""
     if ".." in Path(name).parts:
         name = os.path.abspath(name)  # noqa: PTH100  (it keeps symbolic links, as a pattern does)
     return f"{root}/top{name}" if name.startswith("/") else f"{root}/here/{name}"
 
 
-def _as_duckdb_has_it(encoding: str) -> str:
+def _duckdb_encoding(encoding: str) -> str:
     """Return DuckDB's own name for a quoted encoding, if it supports that encoding natively."""
     names = {UTF_8: "'utf-8'", "iso8859-1": "'latin-1'", "utf-16": "'utf-16'"}
     return names.get(codec_of(encoding.strip("'")), encoding)

@@ -26,7 +26,7 @@ from .store import (
     Relation,
     Response,
     Transaction,
-    lease_is_over,
+    lease_expired_error,
 )
 
 FORMAT = 1
@@ -154,13 +154,13 @@ def decode_result(data: bytes) -> Result:
             raise InternalError(f"a result of the coordination store cannot be read: {other}")
 
 
-_Told = TypeVar("_Told", bound=Outcome | Number)
+_ResultT = TypeVar("_ResultT", bound=Outcome | Number)
 
 
-def told(result: Result, kind: type[_Told]) -> _Told:
+def expect_result(result: Result, kind: type[_ResultT]) -> _ResultT:
     """Return `result`, which must have the type `kind`. Raises LeaseExpiredError if the lease was missing."""
     if isinstance(result, Refused) and result.lease:
-        raise lease_is_over(result.lease)
+        raise lease_expired_error(result.lease)
     if not isinstance(result, kind):
         raise InternalError(f"expected a command result of type {kind.__name__}, got {result}")
     return result

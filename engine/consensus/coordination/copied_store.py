@@ -17,8 +17,8 @@ from pathlib import Path
 from ...errors import OperationalError
 from ...storage.directory import replace_file
 from .mirror import Mirror
-from .mirror_thread import KeptMirror
-from .ownership import KEY, cluster_of, once_more, times_put_back
+from .mirror_thread import MirrorThread
+from .ownership import KEY, cluster_of, restore_count, restore_owner_put
 from .store import (
     OPERATIONS_MAX,
     TIMEOUT_S,
@@ -46,7 +46,7 @@ class CopiedStore(Store):
         self._cluster = cluster
         self._file = file
         self._copy = _read(file)
-        self._copying = KeptMirror("store-copy", lambda: Mirror(store, b"", tuple), self._keep)
+        self._copying = MirrorThread("store-copy", lambda: Mirror(store, b"", tuple), self._save_copy)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
         if serializable:
@@ -85,7 +85,7 @@ class CopiedStore(Store):
         entries = self._store.list(b"", timeout_s=timeout_s).entries
         return cluster_of(entries) == self._cluster and not _is_older(entries, copy)
 
-    def put_back(self) -> bool:
+    def restore_keys(self) -> bool:
         """Restore the copy's keys to a store that has lost them or has older ones, and return whether it did so.
 
         Leased keys are skipped, since their owners write them again. Raises errors.Error.
@@ -100,14 +100,14 @@ class CopiedStore(Store):
             self._store.commit(Transaction((unchanged(owner),), (Delete(b"", prefix=True),)))
         puts = [Put(entry.key, entry.value) for entry in copy if not entry.lease and entry.key != KEY]
         # The cluster's identity key goes last, since no node relies on the other keys until it exists.
-        puts += [once_more(entry) for entry in copy if entry.key == KEY]
+        puts += [restore_owner_put(entry) for entry in copy if entry.key == KEY]
         for start in range(0, len(puts), OPERATIONS_MAX):
             part = tuple(puts[start : start + OPERATIONS_MAX])
             if not self._store.commit(Transaction((absent(KEY),), part)).succeeded:
                 return False
         return bool(puts)
 
-    def _keep(self, entries: tuple[KeyValue, ...]) -> None:
+    def _save_copy(self, entries: tuple[KeyValue, ...]) -> None:
         if cluster_of(entries) != self._cluster or _is_older(entries, self._copy):
             return
         self._copy = entries
@@ -124,8 +124,8 @@ class CopiedStore(Store):
 def _is_older(entries: Iterable[KeyValue], copy: Iterable[KeyValue]) -> bool:
     """Return whether `entries` are an older state of the store than `copy`."""
     entries = tuple(entries)
-    if times_put_back(entries) != times_put_back(copy):
-        return times_put_back(entries) < times_put_back(copy)
+    if restore_count(entries) != restore_count(copy):
+        return restore_count(entries) < restore_count(copy)
     known = {entry.key: entry.mod_revision for entry in copy}
     last = max(known.values(), default=0)
     # A key that the copy lacks came later, unless it was deleted before the copy was made.

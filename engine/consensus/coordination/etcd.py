@@ -14,8 +14,8 @@ from base64 import b64encode
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from .etcd_answers import Code, RefusedError, refused
 from .etcd_gateway import Gateway, Login
+from .etcd_responses import Code, RefusedError, refused
 from .etcd_watch import Watches, entry_of, revision_of
 from .store import (
     TIMEOUT_S,
@@ -37,7 +37,7 @@ from .store import (
     check_key,
     check_transaction,
     check_ttl,
-    lease_is_over,
+    lease_expired_error,
     prefix_end,
 )
 
@@ -111,7 +111,7 @@ class EtcdStore(Store):
         answer = self._call("lease/keepalive", {"ID": lease}, repeatable=True, timeout_s=timeout_s)
         # For an expired lease, etcd answers without a TTL.
         if not int(answer["result"].get("TTL", 0)):
-            raise lease_is_over(lease)
+            raise lease_expired_error(lease)
 
     def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
         try:
@@ -138,7 +138,7 @@ class EtcdStore(Store):
             return self._gateway.call(f"/v3/{path}", body, repeatable=repeatable, timeout_s=timeout_s)
         except RefusedError as error:
             if error.code == Code.NOT_FOUND and lease:
-                raise lease_is_over(lease) from None
+                raise lease_expired_error(lease) from None
             raise refused(error) from None
 
     def _range(self, key: bytes, *, prefix: bool) -> dict[str, Any]:

@@ -23,7 +23,7 @@ from urllib.parse import urlsplit
 
 from ...errors import InterfaceError, ProgrammingError, StoreUnavailableError
 from ...lazy import dataclass
-from .etcd_answers import Code, RefusedError, Stream, parsed, refusal_in
+from .etcd_responses import Code, RefusedError, Stream, parsed, refusal_in
 
 CONNECT_S = 1.0
 """Connecting may take this long before the next endpoint is tried."""

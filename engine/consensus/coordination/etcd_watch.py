@@ -22,8 +22,8 @@ from typing import Any
 
 from ...errors import CompactedError, Error, InterfaceError
 from ...threads import start_thread
-from .etcd_answers import RefusedError, Stream
 from .etcd_gateway import Gateway
+from .etcd_responses import RefusedError, Stream
 from .store import Change, Event, KeyValue, Watch
 
 QUIET_S = 5.0
@@ -56,7 +56,9 @@ class Watches:
         with self._lock:
             self._watches.add(watch)
             if self._thread is None:
-                self._thread = start_thread(self._look, name="duckraft-etcd-quiet", daemon=True)
+                self._thread = start_thread(
+                    self._close_stalled_streams, name="duckraft-etcd-quiet", daemon=True
+                )
         return watch
 
     def close(self) -> None:
@@ -69,7 +71,7 @@ class Watches:
         with self._lock:
             return list(self._watches)
 
-    def _look(self) -> None:
+    def _close_stalled_streams(self) -> None:
         while not self._closing.wait(QUIET_S):
             answers: dict[str, bool] = {}
             for stream in [watch.stream for watch in self._all()]:

@@ -34,7 +34,7 @@ def new_groups(
     return formed
 
 
-def laid_out(
+def balanced_layout(
     replicas: Mapping[str, int], now: Mapping[str, Sequence[str]], zones: Mapping[str, str]
 ) -> dict[str, tuple[str, ...]]:
     """Spread groups evenly over the nodes in `zones`, and return the nodes of each group.

@@ -145,14 +145,14 @@ class GroupRecords:
         as_before = absent(key) if before is None else unchanged(before)
         return as_before, Put(key, json.dumps(sorted({*known, *nodes})).encode())
 
-    def note_founded(self, group: Group, *, timeout_s: float = TIMEOUT_S) -> None:
+    def record_founded(self, group: Group, *, timeout_s: float = TIMEOUT_S) -> None:
         """Record that the first node has bootstrapped the group's cluster. From now on, nodes can only join it."""
         entry = self._store.get(_key(group.name), timeout_s=timeout_s)
         if entry is not None and (known := _group(entry)).id == group.id:
             founding = Transaction((unchanged(entry),), (_put(replace(known, is_founded=True)),))
             self._store.commit(founding, timeout_s=timeout_s)
 
-    def note_address(self, group: Group, node: str, address: str, *, timeout_s: float = TIMEOUT_S) -> None:
+    def record_address(self, group: Group, node: str, address: str, *, timeout_s: float = TIMEOUT_S) -> None:
         """Record the address on which a node of the group listens, unless the group has been dropped."""
         is_there = Compare(_key(group.name), Aspect.VERSION, Relation.GREATER, 0)
         putting = Put(_ADDRESS + f"{group.id}/{node}".encode(), address.encode())
@@ -203,10 +203,10 @@ def _put(group: Group) -> Put:
 
 
 def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
-    told = json.loads(entry.value)
-    is_formed = told.get("is_formed", False)
+    fields = json.loads(entry.value)
+    is_formed = fields.get("is_formed", False)
     return Group(
-        told["name"], told["id"], tuple(told["nodes"]), told["is_founded"], addresses or {}, is_formed
+        fields["name"], fields["id"], tuple(fields["nodes"]), fields["is_founded"], addresses or {}, is_formed
     )
 
 

@@ -188,7 +188,7 @@ class KeySpace:
         for operation in branch:
             if isinstance(operation, Put) and operation.lease and not self._leases.has(operation.lease):
                 return Refused(lease=operation.lease)
-        change = _Changing(self.revision + 1)
+        change = _PendingChange(self.revision + 1)
         responses = tuple(self._operate(operation, change) for operation in branch)
         self._finish(change)
         return Outcome(succeeded, self.revision, responses)
@@ -199,7 +199,7 @@ class KeySpace:
             return found is not None and _related(found.value, compare.relation, compare.operand)
         return _related(_number(found, compare.aspect), compare.relation, compare.operand)
 
-    def _operate(self, operation: Operation, change: _Changing) -> Response:
+    def _operate(self, operation: Operation, change: _PendingChange) -> Response:
         match operation:
             case Put(key, value, lease):
                 self._put(key, value, lease, change)
@@ -211,7 +211,7 @@ class KeySpace:
             case Get(key, prefix):
                 return Response(self._found(key, prefix))
 
-    def _put(self, key: bytes, value: bytes, lease: int, change: _Changing) -> None:
+    def _put(self, key: bytes, value: bytes, lease: int, change: _PendingChange) -> None:
         old = self._entries.get(key)
         if old is None:
             insort(self._order, key)
@@ -222,7 +222,7 @@ class KeySpace:
         self._entries[key] = new
         change.events.append(Event(new))
 
-    def _delete(self, keys: Iterable[bytes], change: _Changing) -> None:
+    def _delete(self, keys: Iterable[bytes], change: _PendingChange) -> None:
         for key in keys:
             old = self._entries.pop(key)
             del self._order[bisect_left(self._order, key)]
@@ -234,12 +234,12 @@ class KeySpace:
         keys = self._leases.end(lease)
         if keys is None:
             return False
-        change = _Changing(self.revision + 1)
+        change = _PendingChange(self.revision + 1)
         self._delete(keys, change)
         self._finish(change)
         return True
 
-    def _finish(self, change: _Changing) -> None:
+    def _finish(self, change: _PendingChange) -> None:
         if change.events:
             self.revision = change.revision
             self._remember(Change(change.revision, tuple(change.events)))
@@ -268,8 +268,8 @@ class KeySpace:
 
 
 @dataclass(slots=True)
-class _Changing:
-    """A `_Changing` collects the events of the next revision."""
+class _PendingChange:
+    """A `_PendingChange` collects the events of the next revision."""
 
     revision: int
     events: list[Event] = field(default_factory=list)

@@ -36,8 +36,8 @@ def since_boot_s() -> float:
     return time.clock_gettime(_BOOT_CLOCK)
 
 
-class KeptLease:
-    """A `KeptLease` is renewed automatically. `clock` returns monotonic seconds that include system suspend."""
+class RenewedLease:
+    """A `RenewedLease` is renewed automatically. `clock` returns monotonic seconds that include system suspend."""
 
     def __init__(self, store: Store, ttl_s: float, *, clock: Callable[[], float] = since_boot_s) -> None:
         """Acquire the lease and start renewing it. Raises StoreUnavailableError."""
@@ -72,7 +72,7 @@ class KeptLease:
         with suppress(OperationalError, InterfaceError):
             self._store.revoke(self.id, timeout_s=min(_LEAVE_S, self.ttl_s))
 
-    def __enter__(self) -> KeptLease:
+    def __enter__(self) -> RenewedLease:
         return self
 
     def __exit__(self, *_: object) -> None:

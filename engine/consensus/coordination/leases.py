@@ -26,7 +26,7 @@ _TICKS = 5
 
 
 @dataclass(slots=True)
-class _Held:
+class _LeaseState:
     ttl_ms: int
     ends_ms: int | None
     """The lease expires at this time on the lease clock. None means that the next tick sets it."""
@@ -41,12 +41,12 @@ class Leases:
         self._keeper = 0
         self._tick = 0
         self._last = 0
-        self._held: dict[int, _Held] = {}
+        self._held: dict[int, _LeaseState] = {}
 
     def grant(self, ttl_ms: int) -> int:
         """Create a lease and return its ID, which has never been used before."""
         self._last += 1
-        self._held[self._last] = _Held(ttl_ms, None)
+        self._held[self._last] = _LeaseState(ttl_ms, None)
         return self._last
 
     def renew(self, lease: int) -> bool:
@@ -108,7 +108,7 @@ class Leases:
         """Rebuild the leases from `fields`. `keys` pairs each leased key with its lease ID."""
         leases = cls()
         leases.clock_ms, leases._keeper, leases._tick, leases._last, held = fields
-        leases._held = {lease: _Held(ttl_ms, ends_ms) for lease, ttl_ms, ends_ms in held}
+        leases._held = {lease: _LeaseState(ttl_ms, ends_ms) for lease, ttl_ms, ends_ms in held}
         for key, lease in keys:
             leases.move(key, 0, lease)
         return leases

@@ -10,13 +10,13 @@ import time
 from collections.abc import Callable
 
 from ...errors import InterfaceError
-from .command_store import CommandStore, Told
+from .command_store import CommandStore, ResultT
 from .commands import (
     Action,
     Tick,
     decode_result,
     encode_command,
-    told,
+    expect_result,
 )
 from .store import (
     TIMEOUT_S,
@@ -38,7 +38,7 @@ class LocalStore(CommandStore):
 
     def __init__(self, clock: Callable[[], float] = time.monotonic, *, revision: int = 0) -> None:
         self._clock = clock
-        self._told_s = clock()
+        self._advanced_s = clock()
         """The key space's clock has been advanced up to this time."""
         self._ticks = 0
         self._key_space = WatchableKeySpace(self._advance, revision)
@@ -61,21 +61,21 @@ class LocalStore(CommandStore):
         self._closed = True
         self._key_space.close()
 
-    def _do(self, action: Action, kind: type[Told], timeout_s: float) -> Told:
+    def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
         with self._key_space.lock:
             self._advance()
             result = decode_result(self._key_space.apply(encode_command(action)))
             # A lease's TTL starts at the tick after its grant.
             self._advance()
-        return told(result, kind)
+        return expect_result(result, kind)
 
     def _advance(self) -> float:
         """Advance the key space's clock, and return the seconds until the next lease expires."""
         if self._closed:
             raise InterfaceError("the coordination store is closed")
         with self._key_space.lock:
-            elapsed_ms = int((self._clock() - self._told_s) * 1000)
-            self._told_s += elapsed_ms / 1000
+            elapsed_ms = int((self._clock() - self._advanced_s) * 1000)
+            self._advanced_s += elapsed_ms / 1000
             self._ticks += 1
             self._key_space.apply(encode_command(Tick(_KEEPER, self._ticks, elapsed_ms)))
             end_ms = self._key_space.next_end_ms()

@@ -17,7 +17,7 @@ from enum import Enum
 
 from ...errors import OperationalError, ProgrammingError
 from ...lazy import dataclass
-from .lease_keeper import KeptLease
+from .lease_keeper import RenewedLease
 from .mirror import Mirror
 from .store import (
     TIMEOUT_S,
@@ -103,7 +103,7 @@ class Membership:
             if record == known or self._replace(entry, record, timeout_s):
                 return record
 
-    def announce(self, member: Member, lease: KeptLease, *, timeout_s: float = TIMEOUT_S) -> int:
+    def announce(self, member: Member, lease: RenewedLease, *, timeout_s: float = TIMEOUT_S) -> int:
         """Mark a member as present while the lease lives, and return its incarnation.
 
         Raises OperationalError (42710) if the member was removed or the name belongs to another node, LeaseExpiredError

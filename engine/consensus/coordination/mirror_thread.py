@@ -23,8 +23,8 @@ _Value = TypeVar("_Value")
 log = logging.getLogger("duckraft.coordination")
 
 
-class KeptMirror(Generic[_Value]):
-    """A `KeptMirror` follows a mirror from its creation until `close`.
+class MirrorThread(Generic[_Value]):
+    """A `MirrorThread` follows a mirror from its creation until `close`.
 
     `begin` creates the mirror. The thread calls `take` with the value, and retries if it raises errors.Error.
     """

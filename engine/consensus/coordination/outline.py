@@ -5,7 +5,7 @@ It names no node, so a cluster can be restored onto any nodes. The directory of 
     cluster.json            the outline, next to the database's files or, if groups store tables, next to
     home/, groups/<id>/     the database of the metadata group, and that of each such group
 
-`backup/outlines.py` archives it, and `duckraft.proxy.node.founding` bootstraps a cluster from it.
+`backup/outlines.py` archives it, and `duckraft.proxy.node.bootstrap` bootstraps a cluster from it.
 """
 
 from __future__ import annotations
@@ -48,13 +48,13 @@ class Outline:
     def decoded(cls, data: bytes, what: str) -> Outline:
         """Parse an outline. `what` names the source for error messages. Raises LogDamagedError."""
         try:
-            told = json.loads(data)
-            if told["format"] != FORMAT:
-                raise ValueError(f"it has format {told['format']}, and this version reads {FORMAT}")
-            groups = tuple(GroupOutline(**one) for one in told["groups"])
+            fields = json.loads(data)
+            if fields["format"] != FORMAT:
+                raise ValueError(f"it has format {fields['format']}, and this version reads {FORMAT}")
+            groups = tuple(GroupOutline(**one) for one in fields["groups"])
             if not all(group.id.isalnum() for group in groups):
                 raise ValueError("group ID is not a valid directory name")
-            return cls({str(name): str(value) for name, value in told["settings"].items()}, groups)
+            return cls({str(name): str(value) for name, value in fields["settings"].items()}, groups)
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             raise LogDamagedError(
                 f'could not read the cluster description in "{what}": {error}',

@@ -49,15 +49,15 @@ def cluster_of(entries: Iterable[KeyValue]) -> str | None:
     return None if found is None else str(found["cluster"])
 
 
-def times_put_back(entries: Iterable[KeyValue]) -> int:
+def restore_count(entries: Iterable[KeyValue]) -> int:
     """Return how many times these keys were restored after the store had lost them."""
     found = _fields(entries)
     return 0 if found is None else int(found.get("times_put_back", 0))
 
 
-def once_more(owner: KeyValue) -> Put:
+def restore_owner_put(owner: KeyValue) -> Put:
     """Return the write that restores the owner key and increments its restore count."""
-    value = {**json.loads(owner.value), "times_put_back": times_put_back([owner]) + 1}
+    value = {**json.loads(owner.value), "times_put_back": restore_count([owner]) + 1}
     return Put(KEY, json.dumps(value).encode())
 
 

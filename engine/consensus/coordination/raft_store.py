@@ -21,7 +21,7 @@ from typing import Protocol, TypeVar
 from ...errors import InterfaceError, StoreUnavailableError
 from ...threads import start_thread
 from ..raft.driver import Status
-from .command_store import CommandStore, Told
+from .command_store import CommandStore, ResultT
 from .commands import (
     Action,
     Number,
@@ -32,7 +32,7 @@ from .commands import (
     Tick,
     decode_result,
     encode_command,
-    told,
+    expect_result,
 )
 from .store import (
     TIMEOUT_S,
@@ -83,7 +83,7 @@ class RaftStore(CommandStore):
         self._leader_known_s = time.monotonic()
         self._closing = threading.Event()
         # A daemon thread lets a program exit even if it forgets to close the store.
-        self._thread = start_thread(self._tell_time, name="duckraft-store-clock", daemon=True)
+        self._thread = start_thread(self._propose_ticks, name="duckraft-store-clock", daemon=True)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
         check_key(key)
@@ -104,7 +104,7 @@ class RaftStore(CommandStore):
         self._thread.join()
         self._key_space.close()
 
-    def _do(self, action: Action, kind: type[Told], timeout_s: float) -> Told:
+    def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
         deadline = time.monotonic() + timeout_s
         session = self._session.number or self._open_session(deadline)
         with self._session.command() as (sequence, done_below):
@@ -115,10 +115,10 @@ class RaftStore(CommandStore):
             # session.
             self._session.forget(session)
             raise _no_answer("the session has expired", outcome_known=False)
-        return told(result, kind)
+        return expect_result(result, kind)
 
     def _open_session(self, deadline: float) -> int:
-        session = told(self._propose(encode_command(OpenSession()), deadline), Number).value
+        session = expect_result(self._propose(encode_command(OpenSession()), deadline), Number).value
         return self._session.begin(session)
 
     def _propose(self, command: bytes, deadline: float) -> Result:
@@ -148,7 +148,7 @@ class RaftStore(CommandStore):
             time.sleep(min(_PAUSE_S, max(0.0, deadline - time.monotonic())))
         raise _no_answer(reason, outcome_known=outcome_known)
 
-    def _tell_time(self) -> None:
+    def _propose_ticks(self) -> None:
         """Propose ticks that advance the lease clock while this node is the leader."""
         attempt = number = 0
         from_s: float | None = None
@@ -185,7 +185,7 @@ class _Session:
         self.number = 0
         self._lock = threading.Lock()
         self._next = 0
-        self._under_way: set[int] = set()
+        self._in_flight: set[int] = set()
 
     def begin(self, number: int) -> int:
         """Adopt this session unless another thread has opened one. Return the number of the session to use."""
@@ -205,13 +205,13 @@ class _Session:
         with self._lock:
             sequence = self._next
             self._next += 1
-            self._under_way.add(sequence)
-            done_below = min(self._under_way)
+            self._in_flight.add(sequence)
+            done_below = min(self._in_flight)
         try:
             yield sequence, done_below
         finally:
             with self._lock:
-                self._under_way.remove(sequence)
+                self._in_flight.remove(sequence)
 
 
 def _no_answer(reason: str, *, outcome_known: bool) -> StoreUnavailableError:

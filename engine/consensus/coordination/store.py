@@ -266,13 +266,13 @@ def prefix_end(prefix: bytes) -> bytes | None:
 def check_key(key: bytes) -> None:
     """Raise ProgrammingError (54000) if `key` is empty or too long."""
     if not 0 < len(key) <= KEY_BYTES_MAX:
-        raise _beyond(f"a key of {len(key)} bytes (allowed: 1 to {KEY_BYTES_MAX})")
+        raise _limit_error(f"a key of {len(key)} bytes (allowed: 1 to {KEY_BYTES_MAX})")
 
 
 def check_ttl(ttl_s: float) -> None:
     """Raise ProgrammingError (54000) if `ttl_s` is out of range."""
     if not 0 < ttl_s <= TTL_MAX_S:
-        raise _beyond(f"a TTL of {ttl_s} s (allowed: more than 0, up to {TTL_MAX_S:.0f} s)")
+        raise _limit_error(f"a TTL of {ttl_s} s (allowed: more than 0, up to {TTL_MAX_S:.0f} s)")
 
 
 def check_transaction(transaction: Transaction) -> None:
@@ -287,12 +287,12 @@ def check_transaction(transaction: Transaction) -> None:
         _check_branch(operations)
         size += sum(len(each.key) + (len(each.value) if isinstance(each, Put) else 0) for each in operations)
     if max(len(transaction.compare), len(transaction.then), len(transaction.otherwise)) > OPERATIONS_MAX:
-        raise _beyond(f"a transaction with more than {OPERATIONS_MAX} comparisons or operations")
+        raise _limit_error(f"a transaction with more than {OPERATIONS_MAX} comparisons or operations")
     if size > TRANSACTION_BYTES_MAX:
-        raise _beyond(f"a transaction of {size} bytes (maximum: {TRANSACTION_BYTES_MAX})")
+        raise _limit_error(f"a transaction of {size} bytes (maximum: {TRANSACTION_BYTES_MAX})")
 
 
-def lease_is_over(lease: int) -> LeaseExpiredError:
+def lease_expired_error(lease: int) -> LeaseExpiredError:
     """Return the error for an operation on an expired lease."""
     return LeaseExpiredError(
         f"coordination store lease {lease} has expired",
@@ -316,5 +316,5 @@ def _check_branch(operations: Sequence[Operation]) -> None:
             raise ProgrammingError(f"the key {operation.key!r} is put and deleted in one transaction")
 
 
-def _beyond(what: str) -> ProgrammingError:
+def _limit_error(what: str) -> ProgrammingError:
     return ProgrammingError(f"the coordination store does not accept {what}", sqlstate="54000")

@@ -151,7 +151,7 @@ class Raft:
         """Extend the timeouts by `slack_ticks` for slow servers. This does not apply after `lose_contact`."""
         self._state.slack_ticks = slack_ticks
 
-    def go_by(self, settings: Settings) -> None:
+    def apply_settings(self, settings: Settings) -> None:
         """Switch to new settings and restart the timeout."""
         self._state.settings = settings
         if isinstance(self._role, Follower | Leader):
@@ -249,7 +249,7 @@ class Raft:
             if not self._enter_term_of(message):
                 return
         elif message.term < term:
-            self._answer_from_the_past(message)
+            self._answer_stale_term(message)
             return
         if isinstance(message, VoteRequest):
             self._vote(message)
@@ -304,7 +304,7 @@ class Raft:
         self._role = Follower(self._state)
         return True
 
-    def _answer_from_the_past(self, message: Message) -> None:
+    def _answer_stale_term(self, message: Message) -> None:
         """Send the current term to the sender of a stale message, if it could not make progress otherwise.
 
         PreVote keeps terms low, so no campaign would depose a leader that was partitioned. A server that has a higher

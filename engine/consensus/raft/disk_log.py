@@ -118,11 +118,11 @@ class DiskLog:
             self._append_snapshot(lacking)
         for entry in self._lacking(entries):
             sequence = self._append(_Record.ENTRY, encode_entry(entry), entry.term)
-            self._note_entry(sequence, entry)
+            self._track_entry(sequence, entry)
         if sync or snapshot is not None:
             self._log.sync(self._log.last_sequence)
         if snapshot is not None:
-            self._forget()
+            self._delete_obsolete()
 
     def close(self) -> None:
         """Make everything durable and close the files. Raises LogFailedError."""
@@ -148,9 +148,9 @@ class DiskLog:
         except OSError as error:
             raise file_error(error, f'cannot write a snapshot in "{self._directory}"') from None
         self._append(_Record.SNAPSHOT, _SNAPSHOT.pack(snapshot.index, snapshot.term), snapshot.term)
-        self._note_snapshot(snapshot)
+        self._track_snapshot(snapshot)
 
-    def _forget(self) -> None:
+    def _delete_obsolete(self) -> None:
         """Delete what the snapshot has made obsolete. The snapshot and its record must be durable."""
         self._remove_all_but(self._snapshot.index)
         needed = self._hard_state_at if self._covered_at is None else self._covered_at
@@ -180,10 +180,10 @@ class DiskLog:
                         self._hard_state = HardState(term, vote or None, commit)
                         self._hard_state_at = record.sequence
                     case _Record.ENTRY:
-                        self._note_entry(record.sequence, decode_entry(body)[0])
+                        self._track_entry(record.sequence, decode_entry(body)[0])
                     case _Record.SNAPSHOT:
                         found, found_at = _SNAPSHOT.unpack(body), record.sequence
-                        self._note_snapshot(Snapshot(*found, Membership(), b""))
+                        self._track_snapshot(Snapshot(*found, Membership(), b""))
                     case _:
                         raise Malformed(f"unknown record kind {kind}")
             except (Malformed, struct.error) as problem:
@@ -209,7 +209,7 @@ class DiskLog:
         at = last.index - entries[0].index
         return entries[at + 1 :] if 0 <= at < len(entries) and entries[at] == last else entries
 
-    def _note_entry(self, sequence: int, entry: Entry) -> None:
+    def _track_entry(self, sequence: int, entry: Entry) -> None:
         """Track an entry, which replaces all entries from its index on."""
         # Only a prefix of the entries that a snapshot replaced may have been deleted.
         at = entry.index - self._live[0][1].index if self._live else 0
@@ -218,7 +218,7 @@ class DiskLog:
         del self._live[max(0, at) :]
         self._live.append((sequence, entry))
 
-    def _note_snapshot(self, snapshot: Snapshot) -> None:
+    def _track_snapshot(self, snapshot: Snapshot) -> None:
         """Track a snapshot, which replaces the entries up to its index, or all entries if they conflict with it."""
         self._snapshot = snapshot
         at = snapshot.index - self._live[0][1].index if self._live else 0

@@ -38,7 +38,7 @@ TICK_S = 0.05
 """By default a leader sends heartbeats every 100 ms, and a follower campaigns after 500 to 1000 ms of silence."""
 WAITING_MAX = 10_000
 """At most this many messages queue for the thread. Further ones are dropped, as the network might drop them."""
-_DISK_PATIENCE_S = 2.0
+_DISK_STALL_S = 2.0
 """If one disk write takes longer than this, the server falls silent, since another may have a better disk."""
 _QUIESCENT_TICK_S = 2.0
 """The application's deadlines pass even while the core ignores ticks."""
@@ -198,7 +198,7 @@ class Driver:
         )
         if settings != self._settings:
             self._settings = settings
-            self.call(lambda raft: raft.go_by(settings))
+            self.call(lambda raft: raft.apply_settings(settings))
 
     def hesitate(self, hesitates: bool) -> None:
         """Set whether this server should lead only if no other server campaigns."""
@@ -245,7 +245,7 @@ class Driver:
     def receive(self, message: bytes) -> None:
         """Accept a message from another server. Raises Malformed, with no effect, if it is invalid."""
         decoded = decode_message(message)
-        if self._is_at_disk() and self._take_light(lambda raft: raft.step_light(decoded)):
+        if self._is_writing() and self._take_light(lambda raft: raft.step_light(decoded)):
             return
         if self._calls.qsize() < WAITING_MAX:
             self._calls.put(partial(self._step, decoded))
@@ -328,9 +328,9 @@ class Driver:
 
     # While the driver's thread waits for the disk, other threads do the work that cannot wait.
 
-    def _is_at_disk(self) -> bool:
+    def _is_writing(self) -> bool:
         since_s = self._writes_since_s
-        return since_s is not None and time.monotonic() - since_s < _DISK_PATIENCE_S
+        return since_s is not None and time.monotonic() - since_s < _DISK_STALL_S
 
     def _beat(self) -> None:
         """Tick a leader during a slow disk write, so that its followers do not start an election."""
@@ -341,7 +341,7 @@ class Driver:
             since_s = self._writes_since_s
             if since_s is not None:
                 self._has_written.set()
-                if self._tick_s < time.monotonic() - since_s < _DISK_PATIENCE_S:
+                if self._tick_s < time.monotonic() - since_s < _DISK_STALL_S:
                     self._take_light(Raft.tick_light)
 
     def _take_light(self, call: Callable[[Raft], bool | None]) -> bool:
@@ -372,7 +372,7 @@ class Driver:
                     tick_at_s = now_s + self._tick_s
                     self._tick()
                 if self._unsaved is None:
-                    self._do_what_is_ready()
+                    self._process_ready()
         except Error as error:
             self._failure = error.message
         finally:
@@ -383,7 +383,7 @@ class Driver:
             with self._core:
                 self._raft.tick()
         else:
-            self._do_what_is_ready()  # Disk space may be available again.
+            self._process_ready()  # Disk space may be available again.
         self._application.ticked(self._status)
 
     def _take_calls(self, wait_s: float) -> None:
@@ -408,7 +408,7 @@ class Driver:
             return
         self._raft.step(message)
 
-    def _do_what_is_ready(self) -> None:
+    def _process_ready(self) -> None:
         ready = self._unsaved or self._next_ready()
         if ready is not None:
             writes = bool(ready.hard_state or ready.snapshot or ready.entries)

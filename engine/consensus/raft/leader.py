@@ -202,7 +202,7 @@ class Leader:
             case HeartbeatReply():
                 self._heartbeat_answered(message, progress)
             case SnapshotReply():
-                self._piece_wanted(message, progress)
+                self._chunk_requested(message, progress)
             case _:
                 self._serve(message)
         return None
@@ -237,12 +237,12 @@ class Leader:
         progress.round = max(progress.round, message.round)
         self._serve_reads()
         if progress.phase is Phase.SNAPSHOT:
-            self._send_piece(message.sender, progress)
+            self._send_chunk(message.sender, progress)
         elif progress.phase is Phase.REPLICATE and progress.match < self._state.log.last_index:
             # An Append may have been lost. If so, the follower rejects this empty one.
             self._send_append(message.sender, progress, empty=True)
 
-    def _piece_wanted(self, message: SnapshotReply, progress: Progress) -> None:
+    def _chunk_requested(self, message: SnapshotReply, progress: Progress) -> None:
         snapshot = progress.snapshot
         if (
             snapshot is not None
@@ -250,7 +250,7 @@ class Leader:
             and progress.offset != message.offset
         ):
             progress.offset = min(message.offset, len(snapshot.data))
-            self._send_piece(message.sender, progress)
+            self._send_chunk(message.sender, progress)
 
     def _hand_over_if_ready(self, to: int, progress: Progress) -> None:
         if progress.match == self._state.log.last_index:
@@ -293,11 +293,11 @@ class Leader:
 
     def flush(self) -> None:
         """Send the pending entries, commit index and round of heartbeats."""
-        log, told, settings = self._state.log, self._state.told, self._settings
+        log, announced, settings = self._state.log, self._state.told, self._settings
         for follower, progress in self._followers.items():
             while progress.is_due(log.last_index, settings):
                 self._send_append(follower, progress)
-            if progress.phase is Phase.REPLICATE and progress.commit_sent < min(told, progress.next - 1):
+            if progress.phase is Phase.REPLICATE and progress.commit_sent < min(announced, progress.next - 1):
                 self._send_append(follower, progress, empty=True)
         if self._reads.any_new and self.has_committed:
             self._reads.begin_round(log.committed)
@@ -319,7 +319,7 @@ class Leader:
         previous_term = log.term_at(previous)
         if previous_term is None:
             progress.begin_snapshot(log.snapshot)
-            self._send_piece(to, progress)
+            self._send_chunk(to, progress)
             return
         # A probe for where the logs diverge has no entries, which would be resent in vain with each heartbeat.
         is_probe = progress.phase is Phase.PROBE
@@ -329,7 +329,7 @@ class Leader:
         progress.sent(last, sum(len(entry.data) for entry in entries))
         progress.commit_sent = max(progress.commit_sent, min(last, state.told))
 
-    def _send_piece(self, to: int, progress: Progress) -> None:
+    def _send_chunk(self, to: int, progress: Progress) -> None:
         """Send the snapshot chunk that the follower needs next."""
         state, snapshot, offset = self._state, progress.snapshot, progress.offset
         if snapshot is not None:

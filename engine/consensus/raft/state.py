@@ -62,7 +62,7 @@ class Reason(Enum):
     DISK_FULL = "its disk is full"
 
 
-class Refused(Exception):  # noqa: N818  (no error: whoever asked may ask again)
+class Refused(Exception):  # noqa: N818  (not an error: the caller may retry)
     """`Refused` is raised for a request that was not accepted."""
 
     def __init__(self, reason: Reason) -> None:

@@ -17,15 +17,15 @@ from ...errors import Error, NotSupportedError
 from ...gateway.results.query_start import always
 from ...gateway.results.result import Result
 from ...session import Session
-from ...storage.previews import PREVIEW_ROWS, Preview, travelling_type
-from ...storage.type_makers import DuckDBPyType, sqltype
+from ...storage.previews import PREVIEW_ROWS, Preview, transport_type
+from ...storage.type_constructors import DuckDBPyType, sqltype
 from ...types import Column, Parameters, Row
 from ..exceptions import InvalidInputException
-from ..fetching import Fetching
-from . import files, pieces
+from ..fetch_methods import FetchMethods
+from . import files, snippets
 from .literals import with_values
-from .naming import Source
 from .query import Query
+from .substitution import Source
 
 if TYPE_CHECKING:
     from ..connection import Connection
@@ -33,8 +33,8 @@ if TYPE_CHECKING:
 _DESCRIBE = "DESCRIBE "
 
 
-class Bound(Fetching):
-    """A `Bound` is a query whose columns are known. `kind` becomes the attribute `type`."""
+class BoundRelation(FetchMethods):
+    """A `BoundRelation` is a query whose columns are known. `kind` becomes the attribute `type`."""
 
     def __init__(
         self,
@@ -80,8 +80,8 @@ class Bound(Fetching):
         return len(self), len(self._columns)
 
     def __len__(self) -> int:
-        query = self._query if self._query.is_cut else self._query.ordered("")
-        counted = query if query.keeps_rows and not query.is_cut else query.nested(self.alias)
+        query = self._query if self._query.is_limited else self._query.ordered("")
+        counted = query if query.keeps_rows and not query.is_limited else query.nested(self.alias)
         return int(self._all(counted.selecting("count(*)").text)[0][0])
 
     def __contains__(self, name: str) -> bool:
@@ -97,7 +97,7 @@ class Bound(Fetching):
         lines = self._all(f"EXPLAIN {'ANALYZE ' * analyze}{self._query.text}")
         return "".join(f"{line[-1]}\n" for line in lines)
 
-    # Reading rows; `Fetching` has the other methods.
+    # Reading rows; `FetchMethods` has the other methods.
 
     def iter_rows(self, batch_size: int = 1024) -> Iterator[Row]:
         """Iterate over the rows in bounded memory."""
@@ -114,7 +114,7 @@ class Bound(Fetching):
         names = self.columns
         return [dict(zip(names, row, strict=True)) for row in self.iter_rows()]
 
-    to_df = Fetching.df
+    to_df = FetchMethods.df
 
     def execute(self) -> Any:
         """Run the query now, so that the next fetch starts at its first row. Return the relation."""
@@ -151,7 +151,7 @@ class Bound(Fetching):
 
     def _preview(self, rows: int = PREVIEW_ROWS) -> Preview:
         query = self._query.cut(rows, 0)
-        types = [travelling_type(column.type) for column in self._columns]
+        types = [transport_type(column.type) for column in self._columns]
         if types != [column.type for column in self._columns]:
             casts = (f"CAST(#{number} AS {kind})" for number, kind in enumerate(types, start=1))
             query = query.nested(self.alias).selecting(", ".join(casts))
@@ -163,14 +163,14 @@ class Bound(Fetching):
 
     def create(self, table_name: str) -> None:
         """Create a table from the relation's rows."""
-        self._all(f"CREATE TABLE {pieces.quoted(table_name)} AS {self._query.text}")
+        self._all(f"CREATE TABLE {snippets.quoted(table_name)} AS {self._query.text}")
 
     to_table = create
 
     def create_view(self, view_name: str, replace: bool = True) -> Any:
         """Create a view and return the relation. A view that reads frames exists only on this connection."""
         if self._frames:
-            *place, name = pieces.qualified(view_name)
+            *place, name = snippets.qualified(view_name)
             if place:
                 raise NotSupportedError(
                     "a view over a DataFrame is local to its connection and cannot be created in a schema",
@@ -180,7 +180,7 @@ class Bound(Fetching):
                 self._connection._runner.create_view(name, self, replace=replace)
         else:
             query = with_values(self._query.text, self._parameters)
-            sql = f"CREATE {'OR REPLACE ' * replace}VIEW {pieces.quoted(view_name)} AS {query}"
+            sql = f"CREATE {'OR REPLACE ' * replace}VIEW {snippets.quoted(view_name)} AS {query}"
             self._connection._run(sql, None, self._connection.messages)
         return self
 
@@ -188,15 +188,15 @@ class Bound(Fetching):
 
     def insert_into(self, table_name: str) -> None:
         """Insert the relation's rows into a table."""
-        self._all(f"INSERT INTO {pieces.quoted(table_name)} {self._query.text}")
+        self._all(f"INSERT INTO {snippets.quoted(table_name)} {self._query.text}")
 
     def to_csv(self, file_name: Any, **options: Any) -> None:
         """Write the rows as CSV, with the options of DuckDB's method or of COPY."""
-        self._all(f"COPY ({self._query.text}) {files.writing('csv', file_name, options)}")
+        self._all(f"COPY ({self._query.text}) {files.copy_to_clause('csv', file_name, options)}")
 
     def to_parquet(self, file_name: Any, **options: Any) -> None:
         """Write the rows as Parquet, with the options of DuckDB's method or of COPY."""
-        self._all(f"COPY ({self._query.text}) {files.writing('parquet', file_name, options)}")
+        self._all(f"COPY ({self._query.text}) {files.copy_to_clause('parquet', file_name, options)}")
 
     write_csv, write_parquet = to_csv, to_parquet
 

@@ -15,11 +15,11 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from ...lazy import dataclass
 from ...parser.lexer import Kind, significant
-from ...storage.type_makers import DuckDBPyType
+from ...storage.type_constructors import DuckDBPyType
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException
 from ..missing import Missing
-from . import pieces
+from . import snippets
 from .literals import literal
 
 _BY_NAME = 'Call the function by name: fn("upper", col("name")).'
@@ -117,7 +117,7 @@ class Expression:
 
     def get_name(self) -> str:
         """Return the alias, or else the column name, or else the SQL."""
-        return self._alias or (pieces.bare_names(self._sql) or [self._sql])[0]
+        return self._alias or (snippets.bare_names(self._sql) or [self._sql])[0]
 
     def alias(self, name: str) -> Expression:
         """Return the expression with a column alias."""
@@ -157,7 +157,7 @@ class Expression:
 
     def collate(self, collation: str) -> Expression:
         """Apply a collation to the expression."""
-        return Expression(f"({self} COLLATE {pieces.quoted(collation)})")
+        return Expression(f"({self} COLLATE {snippets.quoted(collation)})")
 
     def between(self, lower: Any, upper: Any) -> Expression:
         """Test whether the expression is between two bounds, inclusive."""
@@ -218,7 +218,7 @@ def operand(value: Any) -> str:
 
 def type_text(kind: Any) -> str:
     """Return a type as SQL. Names are not resolved here, since only the database knows user-defined types."""
-    return pieces.checked(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
+    return snippets.checked(kind) if isinstance(kind, str) else str(DuckDBPyType(kind))
 
 
 def _operands(values: Iterable[Any]) -> str:
@@ -250,7 +250,7 @@ def ConstantExpression(value: Any) -> Expression:
 def FunctionExpression(function_name: str, *arguments: Any) -> Expression:
     """Return an expression that calls a function."""
     is_word = [lexeme.kind for lexeme in significant(function_name)] == [Kind.WORD]
-    name = pieces.checked(function_name) if is_word else pieces.quoted(function_name)
+    name = snippets.checked(function_name) if is_word else snippets.quoted(function_name)
     return Expression(f"{name}({_operands(arguments)})")
 
 
@@ -267,11 +267,11 @@ def StarExpression(*, exclude: Iterable[str | Expression] | None = None) -> Expr
 
 def SQLExpression(expression: str) -> Expression:
     """Return an expression from SQL text, which may end in `AS name`."""
-    text, alias = pieces.checked(expression), ""
+    text, alias = snippets.checked(expression), ""
     lexemes = significant(text)
     if len(lexemes) > 2 and lexemes[-2].upper == "AS":
-        text, alias = pieces.checked(text[: lexemes[-2].start]), lexemes[-1].identifier
-    if len(pieces.listed(text)) != 1:
+        text, alias = snippets.checked(text[: lexemes[-2].start]), lexemes[-1].identifier
+    if len(snippets.listed(text)) != 1:
         raise InvalidInputException(f"expected one expression, got a list: {text}")
     is_closed = len(lexemes) == 1 or any(one.text == "*" for one in lexemes[:1] + lexemes[-1:])
     return Expression(text if is_closed else f"({text})", alias)

@@ -12,7 +12,7 @@ from tempfile import NamedTemporaryFile
 from typing import IO, TYPE_CHECKING, Any
 
 from ...storage import duck
-from ...storage.converting import converter
+from ...storage.conversion import converter
 from ...types import quote_identifier
 from ..exceptions import InvalidInputException
 from .expressions import type_text
@@ -64,7 +64,7 @@ def read_here(function: str, file: IO[Any], options: Mapping[str, Any]) -> pa.Ta
         return duck.guarded(rows.to_arrow_table)
 
 
-def writing(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
+def copy_to_clause(file_format: str, path: Any, options: Mapping[str, Any]) -> str:
     """Return the TO clause and options of a COPY statement."""
     given = _renamed(options)
     written = [f"FORMAT {file_format}"]

@@ -17,7 +17,7 @@ from typing import Any
 from ...errors import Error
 from ...parser.lexer import Kind, significant
 from ...storage import duck
-from ...storage.converting import converter
+from ...storage.conversion import converter
 from ...types import Parameters, quote_string
 from ..exceptions import InvalidInputException
 

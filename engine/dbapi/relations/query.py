@@ -15,7 +15,7 @@ from ...lazy import dataclass
 from ...parser.lexer import Kind, significant
 from ...parser.names import folded
 from ...types import quote_identifier
-from . import pieces
+from . import snippets
 
 _CLAUSES = ("SELECT", "FROM", "WHERE", "GROUP", "HAVING", "ORDER", "LIMIT")
 _BEYOND_CLAUSES = frozenset(
@@ -67,14 +67,14 @@ class Query:
         return f"{self.source} AS {quote_identifier(self.alias)}" if self.alias else self.source
 
     @property
-    def is_cut(self) -> bool:
+    def is_limited(self) -> bool:
         """Return whether the query has a LIMIT or OFFSET."""
         return self.limit is not None or self.offset > 0
 
     @property
     def keeps_rows(self) -> bool:
         """Return whether each result row is a source row, with some or all of its columns."""
-        is_plain = self.items == "*" or pieces.bare_names(self.items) is not None
+        is_plain = self.items == "*" or snippets.bare_names(self.items) is not None
         return is_plain and not self.group and not self.is_distinct
 
     @property
@@ -151,7 +151,7 @@ def _clauses(text: str) -> dict[str, str]:
     """Return the text after each keyword of `_CLAUSES`, or nothing if the query has other clauses."""
     lexemes = significant(text)
     starts: list[int] = []
-    for index, lexeme in pieces.outermost(lexemes):
+    for index, lexeme in snippets.outermost(lexemes):
         before = lexemes[index - 1].upper or lexemes[index - 1].text if index else ""
         if before in ("AS", ".", "WITHIN"):
             continue
@@ -172,7 +172,7 @@ def _clauses(text: str) -> dict[str, str]:
 def by_position(order: str, columns: list[str]) -> str | None:
     """Replace the result column names in an ORDER BY with positions. Return None if it sorts by anything else."""
     names, terms = [folded(column) for column in columns], []
-    for term in pieces.listed(order):
+    for term in snippets.listed(order):
         first, *others = significant(term)
         direction = "".join(f"{lexeme.upper or '?'} " for lexeme in others)
         name = folded(first.identifier)
@@ -183,10 +183,10 @@ def by_position(order: str, columns: list[str]) -> str | None:
     return ", ".join(terms)
 
 
-def orders_by_place(order: str) -> bool:
+def orders_by_position(order: str) -> bool:
     """Return whether an ORDER BY may depend on the set or positions of the result columns."""
     firsts = (
-        next(lexeme for lexeme in significant(term) if lexeme.text != "(") for term in pieces.listed(order)
+        next(lexeme for lexeme in significant(term) if lexeme.text != "(") for term in snippets.listed(order)
     )
     is_by_number = any(first.kind is Kind.NUMBER or first.upper == "ALL" for first in firsts)
-    return is_by_number or pieces.counts_on_columns(order)
+    return is_by_number or snippets.depends_on_column_set(order)

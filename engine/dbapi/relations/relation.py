@@ -16,10 +16,10 @@ from ...parser.names import folded
 from ...types import quote_identifier, quote_string
 from ..exceptions import InvalidInputException
 from ..missing import Missing
-from . import pieces
-from .bound import Bound
+from . import snippets
+from .bound import BoundRelation
 from .expressions import ColumnExpression, Expression, operand, type_text
-from .query import Query, by_position, opaque, orders_by_place
+from .query import Query, by_position, opaque, orders_by_position
 from .shortcuts import Shortcuts
 
 _JOINS = {
@@ -44,7 +44,7 @@ def new_alias() -> str:
     return f"unnamed_relation_{next(_unnamed)}"
 
 
-class Relation(Bound, Shortcuts):
+class Relation(BoundRelation, Shortcuts):
     """A `Relation` is a lazy query from which further queries can be built. Its methods raise errors.Error."""
 
     pivot = Missing("Write the PIVOT in SQL, and reference the relation by its variable name.")
@@ -56,7 +56,7 @@ class Relation(Bound, Shortcuts):
     def filter(self, filter_expr: str | Expression) -> Relation:
         """Keep the rows that satisfy a condition."""
         condition = _sql(filter_expr, str)
-        return self._made("FILTER", self._open_for(condition).filtered(condition))
+        return self._derive("FILTER", self._query_to_extend(condition).filtered(condition))
 
     def project(self, *args: Any, groups: str = "") -> Relation:
         """Select columns, given as one SQL select list or as several names and expressions."""
@@ -64,12 +64,12 @@ class Relation(Bound, Shortcuts):
         if groups:
             return self.aggregate(items, groups)
         # Anything but a bare name may be a window, an aggregate or an UNNEST, or shadow a name in ORDER BY.
-        is_plain = pieces.bare_names(items) is not None
-        if is_plain and not (self._query.order and orders_by_place(self._query.order)):
-            query = self._open_for(items, keeps_cut=True)
+        is_plain = snippets.bare_names(items) is not None
+        if is_plain and not (self._query.order and orders_by_position(self._query.order)):
+            query = self._query_to_extend(items, keeps_cut=True)
         else:
-            query = self._open_for(items, keeps_order=False)
-        return self._made("PROJECTION", query.selecting(items))
+            query = self._query_to_extend(items, keeps_order=False)
+        return self._derive("PROJECTION", query.selecting(items))
 
     select = project
 
@@ -77,8 +77,8 @@ class Relation(Bound, Shortcuts):
         """Compute one row per group. Without `group_expr`, group by all items that are not aggregates."""
         items = _sql(aggr_expr, Expression.as_select)
         group = _sql(group_expr, str) if isinstance(group_expr, Expression) or group_expr else "ALL"
-        query = self._open_for(f"{items}, {group}", keeps_order=False)
-        return self._made("AGGREGATE", query.selecting(items, group))
+        query = self._query_to_extend(f"{items}, {group}", keeps_order=False)
+        return self._derive("AGGREGATE", query.selecting(items, group))
 
     def group_by(self, *columns: str | Expression) -> Groups:
         """Group the rows by these columns, for a following `agg`."""
@@ -89,11 +89,11 @@ class Relation(Bound, Shortcuts):
         order = _sql(order_expr, Expression.as_order)
         if (
             not self._query.keeps_rows
-            and not self._query.is_cut
+            and not self._query.is_limited
             and (places := by_position(order, self.columns))
         ):
-            return self._made("ORDER", self._query.ordered(places))
-        return self._made("ORDER", self._open_for(order).ordered(order))
+            return self._derive("ORDER", self._query.ordered(places))
+        return self._derive("ORDER", self._query_to_extend(order).ordered(order))
 
     def sort(self, *args: str | Expression) -> Relation:
         """Sort the rows by the arguments, the most significant first."""
@@ -101,7 +101,7 @@ class Relation(Bound, Shortcuts):
 
     def limit(self, n: int, offset: int = 0) -> Relation:
         """Keep at most `n` rows after skipping the first `offset`."""
-        return self._made("LIMIT", self._query.cut(_count(n), _count(offset)))
+        return self._derive("LIMIT", self._query.cut(_count(n), _count(offset)))
 
     def head(self, n: int = 5) -> Relation:
         """Keep the first `n` rows."""
@@ -109,16 +109,16 @@ class Relation(Bound, Shortcuts):
 
     def offset(self, n: int) -> Relation:
         """Skip the first `n` rows."""
-        return self._made("LIMIT", self._query.cut(None, _count(n)))
+        return self._derive("LIMIT", self._query.cut(None, _count(n)))
 
     def distinct(self, on: Any = None) -> Relation:
         """Remove duplicate rows. With `on`, keep one row per distinct value of those columns."""
         if on is not None:
             several = on if isinstance(on, (list, tuple)) else [on]
             keys = _sql([_column(one) for one in several], str)
-            return self._written("DISTINCT", f"SELECT DISTINCT ON ({keys}) * FROM {self._as_table()}")
-        query = self._query.nested(self.alias) if self._query.is_cut or self._query.order else self._query
-        return self._made("DISTINCT", query.distinct())
+            return self._derive_from_sql("DISTINCT", f"SELECT DISTINCT ON ({keys}) * FROM {self._as_table()}")
+        query = self._query.nested(self.alias) if self._query.is_limited or self._query.order else self._query
+        return self._derive("DISTINCT", query.distinct())
 
     def unique(self, unique_aggr: str) -> Relation:
         """Select the distinct values of these columns."""
@@ -136,8 +136,10 @@ class Relation(Bound, Shortcuts):
         if (n is None) == (percent is None):
             raise InvalidInputException("sample() takes either n or percent")
         size = f"{float(percent or 0)} PERCENT" if n is None else f"{_count(n)} ROWS"
-        how = pieces.checked(method or "reservoir") + ("" if seed is None else f", {_count(seed)}")
-        return self._written("PROJECTION", f"SELECT * FROM {self._as_table()} USING SAMPLE {size} ({how})")
+        how = snippets.checked(method or "reservoir") + ("" if seed is None else f", {_count(seed)}")
+        return self._derive_from_sql(
+            "PROJECTION", f"SELECT * FROM {self._as_table()} USING SAMPLE {size} ({how})"
+        )
 
     def set_alias(self, alias: str) -> Relation:
         """Return the relation under a new alias."""
@@ -207,7 +209,7 @@ class Relation(Bound, Shortcuts):
                     "NULL" if one in _OF_NUMBERS_ONLY else f"{one}({name})::VARCHAR" for one in _STATISTICS
                 ]
             items.append(f"unnest([{', '.join(values)}]) AS {name}")
-        return self._written("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
+        return self._derive_from_sql("PROJECTION", f"SELECT {', '.join(items)} FROM {self._as_table()}")
 
     # Joins and set operations.
 
@@ -220,7 +222,7 @@ class Relation(Bound, Shortcuts):
         if kind is None:
             raise InvalidInputException(f"invalid join type {how!r}: valid types are {', '.join(_JOINS)}")
         text = _sql(condition, str)
-        names = pieces.bare_names(text) if text.lower() not in ("true", "false") else None
+        names = snippets.bare_names(text) if text.lower() not in ("true", "false") else None
         is_using = names is not None and not isinstance(condition, Expression)
         return self._joined("JOIN", f"{kind} JOIN", other_rel, f" {'USING' if is_using else 'ON'} ({text})")
 
@@ -278,16 +280,16 @@ class Relation(Bound, Shortcuts):
 
     # Building derived relations.
 
-    def _open_for(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
+    def _query_to_extend(self, piece: str, *, keeps_order: bool = True, keeps_cut: bool = False) -> Query:
         """Return the query that a step with this snippet can extend: the relation's own, or one that wraps it.
 
         `keeps_order` and `keeps_cut` say whether the step commutes with ORDER BY and with LIMIT.
         """
-        query, names = self._query, pieces.mentioned(piece)
+        query, names = self._query, snippets.mentioned(piece)
         fits = (
             query.keeps_rows
             and (keeps_order or not query.order)
-            and (keeps_cut or not query.is_cut)
+            and (keeps_cut or not query.is_limited)
             and (query.alias == self.alias or folded(self.alias) not in names)
             and (query.items == "*" or self._hides_nothing_of(piece))
         )
@@ -296,21 +298,21 @@ class Relation(Bound, Shortcuts):
     def _hides_nothing_of(self, piece: str) -> bool:
         """Return whether a snippet keeps its meaning when the columns that a projection dropped are in scope."""
         shown = set(map(folded, self.columns))
-        if len(shown) < len(self._columns) or pieces.counts_on_columns(piece) or self._parameters:
+        if len(shown) < len(self._columns) or snippets.depends_on_column_set(piece) or self._parameters:
             return False
         hidden = {folded(column.name) for column in self._described(self._query.of_source())}
-        return not pieces.mentioned(piece) & {*(hidden | _VIRTUAL_COLUMNS) - shown, folded(self.alias)}
+        return not snippets.mentioned(piece) & {*(hidden | _VIRTUAL_COLUMNS) - shown, folded(self.alias)}
 
     def _as_table(self) -> str:
         return self._query.as_table(self.alias)
 
-    def _made(self, kind: str, query: Query) -> Relation:
+    def _derive(self, kind: str, query: Query) -> Relation:
         return Relation(
             self._connection, query, self.alias, f"{kind}_RELATION", self._parameters, self._frames
         )
 
-    def _written(self, kind: str, text: str) -> Relation:
-        return self._made(kind, opaque(text, self.alias))
+    def _derive_from_sql(self, kind: str, text: str) -> Relation:
+        return self._derive(kind, opaque(text, self.alias))
 
     def _joined(self, kind: str, words: str, other: Relation, condition: str) -> Relation:
         right = _relation(other)._without_parameters(self._connection).as_table(other.alias)
@@ -323,16 +325,16 @@ class Relation(Bound, Shortcuts):
             self.type in ("JOIN_RELATION", "CROSS_PRODUCT_RELATION")
             and self._query == self._query.of_source()
         )
-        is_open = is_join and folded(self.alias) not in pieces.mentioned(condition)
+        is_open = is_join and folded(self.alias) not in snippets.mentioned(condition)
         left = self._query.source if is_open else self._as_table()
-        return self._of_both(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
+        return self._derive_binary(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
 
     def _combined(self, words: str, other: Relation) -> Relation:
         right = _relation(other)._without_parameters(self._connection).text
         text = f"({self._query.text}) {words} ({right})"
-        return self._of_both("SET_OPERATION", opaque(text, self.alias), self.alias, other)
+        return self._derive_binary("SET_OPERATION", opaque(text, self.alias), self.alias, other)
 
-    def _of_both(self, kind: str, query: Query, alias: str, other: Relation) -> Relation:
+    def _derive_binary(self, kind: str, query: Query, alias: str, other: Relation) -> Relation:
         frames = {**self._frames, **other._frames}
         return Relation(self._connection, query, alias, f"{kind}_RELATION", self._parameters, frames)
 
@@ -346,15 +348,15 @@ class Groups:
 
     def agg(self, *aggregates: str | Expression) -> Relation:
         """Compute one row per group, with its keys and these aggregates."""
-        positions = ", ".join(str(number + 1) for number in range(len(pieces.listed(self.keys))))
+        positions = ", ".join(str(number + 1) for number in range(len(snippets.listed(self.keys))))
         return self.relation.aggregate([self.keys, *aggregates], positions)
 
 
 def _sql(given: Any, of_expression: Callable[[Expression], str]) -> str:
     """Convert SQL text, an expression, or a list of those into one snippet."""
     several = given if isinstance(given, (list, tuple)) else [given]
-    parts = [of_expression(one) if isinstance(one, Expression) else pieces.checked(one) for one in several]
-    return ", ".join(pieces.listed(pieces.checked(", ".join(parts))))
+    parts = [of_expression(one) if isinstance(one, Expression) else snippets.checked(one) for one in several]
+    return ", ".join(snippets.listed(snippets.checked(", ".join(parts))))
 
 
 def _items(given: Sequence[Any]) -> str:

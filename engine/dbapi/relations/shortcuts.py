@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from ..exceptions import InvalidInputException
-from . import pieces
+from . import snippets
 from .literals import literal
 
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
     def method(
         self: Shortcuts, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
-        return self._calling(function, expression, "", groups, window_spec, projected_columns)
+        return self._apply_function(function, expression, "", groups, window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression."
     return method
@@ -31,7 +31,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
 
 def _by_position(function: str) -> Callable[..., Relation]:
     def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
-        return self._calling(function, expression, "", groups, "", projected_columns)
+        return self._apply_function(function, expression, "", groups, "", projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression."
     return method
@@ -46,8 +46,8 @@ def _of_two(function: str) -> Callable[..., Relation]:
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        more = f", {pieces.checked(value_column)}"
-        return self._calling(function, arg_column, more, groups, window_spec, projected_columns)
+        more = f", {snippets.checked(value_column)}"
+        return self._apply_function(function, arg_column, more, groups, window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}`: the value of one column in the row selected by the other."
     return method
@@ -62,21 +62,23 @@ def _quantile(function: str) -> Callable[..., Relation]:
         window_spec: str = "",
         projected_columns: str = "",
     ) -> Relation:
-        shares = f"[{', '.join(map(_share, q))}]" if isinstance(q, list) else _share(q)
-        return self._calling(function, expression, f", {shares}", groups, window_spec, projected_columns)
+        shares = f"[{', '.join(map(_format_quantile, q))}]" if isinstance(q, list) else _format_quantile(q)
+        return self._apply_function(
+            function, expression, f", {shares}", groups, window_spec, projected_columns
+        )
 
     method.__doc__ = f"Compute `{function}` for each expression at one or more quantiles."
     return method
 
 
-def _share(share: float) -> str:
+def _format_quantile(share: float) -> str:
     """Format a quantile with six decimals, as in DuckDB's column names, or in full if that would round it."""
     return f"{share:f}" if float(f"{share:f}") == share else repr(float(share))
 
 
 def _ranking(function: str) -> Callable[..., Relation]:
     def method(self: Shortcuts, window_spec: str, projected_columns: str = "") -> Relation:
-        return self._calling(function, None, "", "", window_spec, projected_columns)
+        return self._apply_function(function, None, "", "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each row in its window."
     return method
@@ -86,7 +88,7 @@ def _at_edge(function: str) -> Callable[..., Relation]:
     def method(
         self: Shortcuts, expression: str, window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
-        return self._calling(function, expression, "", "", window_spec, projected_columns)
+        return self._apply_function(function, expression, "", "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}` for each expression over the window."
     return method
@@ -102,8 +104,8 @@ def _shifted(function: str) -> Callable[..., Relation]:
         ignore_nulls: bool = False,
         projected_columns: str = "",
     ) -> Relation:
-        more = f", {literal(offset)}, {pieces.checked(default_value)}{' IGNORE NULLS' * ignore_nulls}"
-        return self._calling(function, expression, more, "", window_spec, projected_columns)
+        more = f", {literal(offset)}, {snippets.checked(default_value)}{' IGNORE NULLS' * ignore_nulls}"
+        return self._apply_function(function, expression, more, "", window_spec, projected_columns)
 
     method.__doc__ = f"Compute `{function}`: the value of each expression in another row of the window."
     return method
@@ -120,15 +122,15 @@ class Shortcuts(ABC):
     def aggregate(self, aggr_expr: Any, group_expr: Any = "") -> Relation:
         """Compute one row per group."""
 
-    def _calling(
+    def _apply_function(
         self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
     ) -> Relation:
         """Apply a function to each expression. `more` is the SQL that follows the expression inside the call."""
         if groups and window:
             raise InvalidInputException("cannot specify both groups and window_spec")
-        arguments = [""] if expression is None else pieces.listed(pieces.checked(expression))
-        over = f" {pieces.checked(window)}" if window else ""
-        items = [pieces.checked(projected)] if projected else []
+        arguments = [""] if expression is None else snippets.listed(snippets.checked(expression))
+        over = f" {snippets.checked(window)}" if window else ""
+        items = [snippets.checked(projected)] if projected else []
         items += [f"{function}({argument}{more}){over}" for argument in arguments]
         return self.project(", ".join(items)) if window else self.aggregate(", ".join(items), groups)
 
@@ -141,9 +143,9 @@ class Shortcuts(ABC):
         projected_columns: str = "",
     ) -> Relation:
         """Apply any function to each expression. `function_parameter` holds its further arguments."""
-        more = f", {pieces.checked(function_parameter)}" if function_parameter else ""
-        return self._calling(
-            pieces.checked(function_name), function_aggr, more, group_expr, "", projected_columns
+        more = f", {snippets.checked(function_parameter)}" if function_parameter else ""
+        return self._apply_function(
+            snippets.checked(function_name), function_aggr, more, group_expr, "", projected_columns
         )
 
     def string_agg(
@@ -155,7 +157,7 @@ class Shortcuts(ABC):
         projected_columns: str = "",
     ) -> Relation:
         """Concatenate the values of each expression."""
-        return self._calling(
+        return self._apply_function(
             "string_agg", expression, f", {literal(sep)}", groups, window_spec, projected_columns
         )
 
@@ -170,15 +172,15 @@ class Shortcuts(ABC):
     ) -> Relation:
         """Compute a bit string with one bit per number from `min` to `max`, set if the number occurs."""
         more = "".join(f", {literal(bound)}" for bound in (min, max) if bound is not None)
-        return self._calling("bitstring_agg", expression, more, groups, window_spec, projected_columns)
+        return self._apply_function("bitstring_agg", expression, more, groups, window_spec, projected_columns)
 
     def value_counts(self, expression: str, groups: str = "") -> Relation:
         """Count how often each value occurs."""
-        return self._calling("count", expression, "", groups, "", expression)
+        return self._apply_function("count", expression, "", groups, "", expression)
 
     def n_tile(self, window_spec: str, num_buckets: int, projected_columns: str = "") -> Relation:
         """Assign each row to one of `num_buckets` equal parts of its window."""
-        return self._calling("ntile", literal(num_buckets), "", "", window_spec, projected_columns)
+        return self._apply_function("ntile", literal(num_buckets), "", "", window_spec, projected_columns)
 
     def nth_value(
         self,
@@ -190,7 +192,7 @@ class Shortcuts(ABC):
     ) -> Relation:
         """Compute each expression for row number `offset` of the window."""
         more = f", {literal(offset)}{' IGNORE NULLS' * ignore_nulls}"
-        return self._calling("nth_value", expression, more, "", window_spec, projected_columns)
+        return self._apply_function("nth_value", expression, more, "", window_spec, projected_columns)
 
     any_value = _aggregate("any_value")
     arg_max, arg_min = _of_two("arg_max"), _of_two("arg_min")

@@ -13,16 +13,16 @@ from ...parser.names import folded
 from ...parser.split import split_script
 from ...types import Parameters
 from ..exceptions import InvalidInputException, ParserException
-from ..lending import no_frame
+from ..frame_registry import no_frame
 from ..variables import is_frame
-from . import files, pieces
-from .bound import Bound
+from . import files, snippets
+from .bound import BoundRelation
 from .expressions import Expression, operand
 from .literals import literal
-from .naming import Source, frame_source, tables_in, written_in
-from .outcome import outcome, with_rows
+from .materialized import outcome, with_rows
 from .query import Query, opaque, read_query
 from .relation import Relation, new_alias
+from .substitution import Source, frame_source, inline_sources, tables_in
 
 if TYPE_CHECKING:
     from ..connection import Connection
@@ -66,7 +66,7 @@ class Sources:
 
     def table_function(self, name: str, parameters: Sequence[Any] | None = None) -> Relation:
         """Return a relation for a call of a table function."""
-        call = f"{pieces.quoted(name)}({', '.join(map(literal, parameters or ()))})"
+        call = f"{snippets.quoted(name)}({', '.join(map(literal, parameters or ()))})"
         return self._of_call(call)
 
     def read_csv(self, path_or_buffer: Any, **options: Any) -> Relation:
@@ -106,12 +106,12 @@ class Sources:
         return Relation(self._self, Query(source.sql, alias), alias, kind, None, source.frames)
 
     def _named(self, name: str, kind: str) -> Relation:
-        connection, table = self._self, pieces.quoted(name)
+        connection, table = self._self, snippets.quoted(name)
         with connection._between_statements():
             captured = connection._runner.capture(f"FROM {table}")
         if name in captured:
             return self._of(self._source_of(captured[name]), "VIEW_RELATION", name)
-        return self._of(Source(table, captured), kind, pieces.qualified(name)[-1])
+        return self._of(Source(table, captured), kind, snippets.qualified(name)[-1])
 
     def _sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
         """Implement `sql`. The objects in `named` take precedence over tables of the same names."""
@@ -136,7 +136,7 @@ class Sources:
                 )
                 result = self._run_now(text, parameters, named, exactly if has_data else None)
                 return outcome(connection, result, alias)
-            text, frames = self._written_in(text, {**connection._runner.capture(text), **named})
+            text, frames = self._inline_objects(text, {**connection._runner.capture(text), **named})
             # Copy the parameters, since the caller may change them before the relation runs.
             kept = parameters.copy() if isinstance(parameters, (list, dict)) else parameters
             relation = Relation(connection, opaque(text, alias), alias, "QUERY_RELATION", kept, frames)
@@ -152,23 +152,25 @@ class Sources:
         frames = {**connection._runner.capture(text), **named} if named else None
         return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
 
-    def _written_in(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
+    def _inline_objects(self, text: str, objects: Mapping[str, object]) -> tuple[str, dict[str, object]]:
         """Inline the objects that `text` names. Other frames, such as those under a view, keep their names."""
         if not objects:
             return text, {}
         named = tables_in(text)
         sources = {name: self._source_of(one) for name, one in objects.items() if folded(name) in named}
-        text, frames = written_in(text, sources)
+        text, frames = inline_sources(text, sources)
         return text, frames | {
-            name: one for name, one in objects.items() if name not in sources and not isinstance(one, Bound)
+            name: one
+            for name, one in objects.items()
+            if name not in sources and not isinstance(one, BoundRelation)
         }
 
     def _inline(
         self, text: str, parameters: Parameters, objects: dict[str, Any]
     ) -> tuple[str, Parameters, dict[str, Any]]:
         """Inline the relations that a statement names, and return its SQL, parameters and frames."""
-        relations = {name: one for name, one in objects.items() if isinstance(one, Bound)}
-        text, frames = self._written_in(text, relations)
+        relations = {name: one for name, one in objects.items() if isinstance(one, BoundRelation)}
+        text, frames = self._inline_objects(text, relations)
         return (
             text,
             parameters,
@@ -176,7 +178,7 @@ class Sources:
         )
 
     def _source_of(self, named: object) -> Source:
-        if isinstance(named, Bound):
+        if isinstance(named, BoundRelation):
             return named._as_query(self._self)
         if not is_frame(named):
             raise no_frame(named)
@@ -185,5 +187,5 @@ class Sources:
     def append(self, table_name: str, df: object, *, by_name: bool = False) -> Connection:
         """Insert a DataFrame into a table, matching columns by position or `by_name`."""
         with self._self._between_statements():
-            self._self._runner.append(pieces.quoted(table_name), df, by_name=by_name)
+            self._self._runner.append(snippets.quoted(table_name), df, by_name=by_name)
         return self._self

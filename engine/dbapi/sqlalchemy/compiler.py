@@ -156,7 +156,7 @@ class SqlCompiler(compiler.SQLCompiler):
 
     def visit_sequence(self, sequence: Any, **kw: Any) -> str:
         """Render the next value of a sequence."""
-        return drawing(self.preparer.format_sequence(sequence))
+        return nextval_sql(self.preparer.format_sequence(sequence))
 
     def visit_empty_set_expr(self, element_types: Any, **kw: Any) -> str:
         """Render a query that returns no rows."""
@@ -186,8 +186,8 @@ class DdlCompiler(compiler.DDLCompiler):
     def get_column_specification(self, column: Any, **kw: Any) -> str:
         """Render a column definition, with a sequence default if the column autoincrements."""
         text = super().get_column_specification(column, **kw)
-        if draws(column):
-            text += f" DEFAULT {drawing(sequence_of(column.table))}"
+        if uses_sequence(column):
+            text += f" DEFAULT {nextval_sql(sequence_of(column.table))}"
         return text
 
     def post_create_table(self, table: Any) -> str:
@@ -212,7 +212,7 @@ class Preparer(compiler.IdentifierPreparer):
     reserved_words = set(_RESERVED.split())  # noqa: RUF012  (SQLAlchemy's attribute)
 
 
-def draws(column: Any) -> bool:
+def uses_sequence(column: Any) -> bool:
     """Return whether a column takes its values from its table's implicit sequence."""
     table = column.table
     return (
@@ -235,6 +235,6 @@ def sequence_name(table: str, column: str, schema: str | None) -> str:
     return f"{quote_identifier(schema)}.{name}" if schema else name
 
 
-def drawing(sequence: str) -> str:
+def nextval_sql(sequence: str) -> str:
     """Return the `nextval` call for a quoted sequence name."""
     return f"nextval({quote_string(sequence)})"

@@ -35,9 +35,9 @@ from .compiler import (
     Preparer,
     SqlCompiler,
     TypeCompiler,
-    drawing,
-    draws,
+    nextval_sql,
     sequence_of,
+    uses_sequence,
 )
 from .reflection import Reflection
 
@@ -61,7 +61,7 @@ class _Execution(DefaultExecutionContext):
     def fire_sequence(self, seq: Any, type_: Any) -> Any:
         """Fetch the next value of a sequence before the statement runs."""
         name = self.identifier_preparer.format_sequence(seq)
-        return self._execute_scalar(f"SELECT {drawing(name)}", type_)
+        return self._execute_scalar(f"SELECT {nextval_sql(name)}", type_)
 
 
 class SharedDatabase:
@@ -201,14 +201,14 @@ class DuckraftDialect(Reflection, DefaultDialect):
 @event.listens_for(schema.Table, "before_create")
 def _make_sequence(table: Any, connection: Any, **kw: Any) -> None:
     column = table._autoincrement_column
-    if connection.dialect.name == DuckraftDialect.name and column is not None and draws(column):
+    if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
         _define(connection, f"CREATE SEQUENCE IF NOT EXISTS {sequence_of(table)}")
 
 
 @event.listens_for(schema.Table, "after_drop")
 def _drop_sequence(table: Any, connection: Any, **kw: Any) -> None:
     column = table._autoincrement_column
-    if connection.dialect.name == DuckraftDialect.name and column is not None and draws(column):
+    if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
         _define(connection, f"DROP SEQUENCE IF EXISTS {sequence_of(table)}")
 
 

@@ -11,7 +11,7 @@ from sqlalchemy.engine import reflection
 from sqlalchemy.exc import NoSuchTableError
 from sqlalchemy.types import TypeEngine, UserDefinedType
 
-from .compiler import drawing, sequence_name
+from .compiler import nextval_sql, sequence_name
 
 _TYPES: dict[str, Any] = {
     "BOOLEAN": sa.Boolean,
@@ -187,7 +187,7 @@ class Reflection:
         found = []
         for row in rows:
             name, default = row["column_name"], row["column_default"]
-            draws = name in key and default == drawing(sequence_name(table_name, name, schema))
+            draws = name in key and default == nextval_sql(sequence_name(table_name, name, schema))
             found.append(
                 {
                     "name": name,

@@ -16,7 +16,7 @@ from ...gateway.composed import at_position
 from ...parser.brackets import arguments
 from ...parser.edits import Edit
 from ...parser.lexer import Kind, Lexeme, significant
-from ...parser.references import Reference, References, Sort, in_string, reference_at
+from ...parser.references import Reference, ReferenceKind, References, in_string, reference_at
 from ...types import quote_string
 
 _TAKE_NAMES = frozenset({"query", "query_table", "nextval", "currval", "setval"})
@@ -32,7 +32,7 @@ _READ = re.compile(r"query_table\s*\(\s*\"?(\w+)", re.IGNORECASE)
 def computed(context: Context, sql: str, lexemes: list[Lexeme], found: References) -> Iterator[Edit]:
     """Yield edits that replace each computed name with its value as a string literal. Raises errors.Error."""
     for call in found.names:
-        if call.sort is not Sort.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
+        if call.sort is not ReferenceKind.FUNCTION or call.name[-1].lower() not in _TAKE_NAMES:
             continue
         given = next(_arguments(lexemes, call), [])
         if not given or given[0].upper in _IN_FULL or _is_plain(given):
@@ -61,7 +61,7 @@ def tables_of_macros(
     lexemes: list[Lexeme], found: References, definitions: Iterable[Definition]
 ) -> list[Reference]:
     """Return the table names that macro calls pass on to `query_table`."""
-    calls = [one for one in found.names if one.sort is Sort.FUNCTION and one.receiver is None]
+    calls = [one for one in found.names if one.sort is ReferenceKind.FUNCTION and one.receiver is None]
     called = {one.name[-1].lower() for one in calls}
     reading = {
         one.name.lower(): _read_parameters(one.sql)
@@ -88,8 +88,8 @@ def _is_plain(given: list[Lexeme]) -> bool:
 
 def _relation(given: list[Lexeme]) -> list[Reference]:
     if len(given) == 1 and given[0].kind is Kind.STRING:
-        return in_string(given[0], Sort.RELATION)
-    name = reference_at(given, 0, Sort.RELATION)
+        return in_string(given[0], ReferenceKind.RELATION)
+    name = reference_at(given, 0, ReferenceKind.RELATION)
     return [name[0]] if name is not None and name[1] == len(given) else []
 
 

@@ -9,67 +9,67 @@ from ...catalog.model import Catalog
 from ...executor.context import Context
 from ...gateway.home import HOME
 from ...gateway.user_catalog import SCHEMA as LISTS
-from ...parser.references import Sort
+from ...parser.references import ReferenceKind
 from ...storage import duck
 
 Names = frozenset[tuple[str, str, str]]
 """This is a set of lowercase (database, schema, name) triples. A schema has its own name as `name`."""
 
 _LISTS = {
-    Sort.RELATION: f"table_name FROM {LISTS}.duckdb_tables() UNION ALL"
+    ReferenceKind.RELATION: f"table_name FROM {LISTS}.duckdb_tables() UNION ALL"
     f" SELECT database_name, schema_name, view_name FROM {LISTS}.duckdb_views() WHERE NOT internal",
-    Sort.FUNCTION: f"function_name FROM {LISTS}.duckdb_functions() WHERE NOT internal",
-    Sort.TYPE: f"type_name FROM {LISTS}.duckdb_types() WHERE NOT internal",
-    Sort.SEQUENCE: f"sequence_name FROM {LISTS}.duckdb_sequences()",
-    Sort.INDEX: f"index_name FROM {LISTS}.duckdb_indexes()",
-    Sort.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
+    ReferenceKind.FUNCTION: f"function_name FROM {LISTS}.duckdb_functions() WHERE NOT internal",
+    ReferenceKind.TYPE: f"type_name FROM {LISTS}.duckdb_types() WHERE NOT internal",
+    ReferenceKind.SEQUENCE: f"sequence_name FROM {LISTS}.duckdb_sequences()",
+    ReferenceKind.INDEX: f"index_name FROM {LISTS}.duckdb_indexes()",
+    ReferenceKind.SCHEMA: f"schema_name FROM {LISTS}.duckdb_schemas()",
 }
 """These queries read the user-facing catalog functions, which show the shards' indexes as those of the tables."""
 _SORTS = {
-    "VIEW": Sort.RELATION,
-    "MACRO": Sort.FUNCTION,
-    "MACRO TABLE": Sort.FUNCTION,
-    "TYPE": Sort.TYPE,
-    "SCHEMA": Sort.SCHEMA,
+    "VIEW": ReferenceKind.RELATION,
+    "MACRO": ReferenceKind.FUNCTION,
+    "MACRO TABLE": ReferenceKind.FUNCTION,
+    "TYPE": ReferenceKind.TYPE,
+    "SCHEMA": ReferenceKind.SCHEMA,
 }
 
 
-class Known:
-    """`Known` checks whether objects exist. Only its session's thread uses it."""
+class Namespace:
+    """`Namespace` checks whether objects exist. Only its session's thread uses it."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
         self._catalog: Catalog | None = None
-        self._of_catalog: dict[Sort, Names] = {}
+        self._of_catalog: dict[ReferenceKind, Names] = {}
         self._epoch: object = None
-        self._asked: dict[Sort, Names] = {}
+        self._asked: dict[ReferenceKind, Names] = {}
 
-    def has(self, sort: Sort, database: str, schema: str, name: str) -> bool:
+    def has(self, sort: ReferenceKind, database: str, schema: str, name: str) -> bool:
         """Return whether an object exists. Raises errors.Error."""
         key = (database.lower(), schema.lower(), name.lower())
-        if key[0] == HOME and sort is not Sort.INDEX:
+        if key[0] == HOME and sort is not ReferenceKind.INDEX:
             return key in self._in_catalog(sort)
-        if key[0] == "temp" and sort is Sort.RELATION:
+        if key[0] == "temp" and sort is ReferenceKind.RELATION:
             return key[1] == "main" and any(one.lower() == key[2] for one in self._context.temporaries)
         may_have = self._context.has_own_state if key[0] == "temp" else True
         return may_have and key in self._in_duckdb(sort)
 
     def has_schema(self, database: str, schema: str) -> bool:
         """Return whether a schema exists. Raises errors.Error."""
-        return self.has(Sort.SCHEMA, database, schema, schema)
+        return self.has(ReferenceKind.SCHEMA, database, schema, schema)
 
     def is_database(self, name: str) -> bool:
         """Return whether a database of this name exists. Raises errors.Error."""
         may_be_attached = self._context.gateway.has_foreign_functions
         return name.lower() == HOME or (may_be_attached and self.has_schema(name, "main"))
 
-    def _in_catalog(self, sort: Sort) -> Names:
+    def _in_catalog(self, sort: ReferenceKind) -> Names:
         catalog = self._context.gateway.catalog
         if catalog is not self._catalog:
             self._catalog, self._of_catalog = catalog, _of_catalog(catalog)
         return self._of_catalog[sort]
 
-    def _in_duckdb(self, sort: Sort) -> Names:
+    def _in_duckdb(self, sort: ReferenceKind) -> Names:
         epoch = (self._context.gateway.names_epoch, self._context.gateway.catalog.version)
         if epoch != self._epoch:
             self._epoch, self._asked = epoch, {}
@@ -81,11 +81,11 @@ class Known:
         return self._asked[sort]
 
 
-def _of_catalog(catalog: Catalog) -> dict[Sort, Names]:
-    names: dict[Sort, set[tuple[str, str]]] = {sort: set() for sort in Sort}
-    names[Sort.RELATION].update(catalog.tables, catalog.grouped)
-    names[Sort.SEQUENCE].update(sequence.key for sequence in catalog.sequences)
-    names[Sort.SCHEMA].update((("main", "main"), ("duckraft", "duckraft")))
+def _of_catalog(catalog: Catalog) -> dict[ReferenceKind, Names]:
+    names: dict[ReferenceKind, set[tuple[str, str]]] = {sort: set() for sort in ReferenceKind}
+    names[ReferenceKind.RELATION].update(catalog.tables, catalog.grouped)
+    names[ReferenceKind.SEQUENCE].update(sequence.key for sequence in catalog.sequences)
+    names[ReferenceKind.SCHEMA].update((("main", "main"), ("duckraft", "duckraft")))
     for kind, schema, name in (definition.key for definition in catalog.definitions):
         if kind in _SORTS:
             names[_SORTS[kind]].add((name if kind == "SCHEMA" else schema, name))

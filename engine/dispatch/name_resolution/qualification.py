@@ -12,18 +12,18 @@ from collections.abc import Iterator, Sequence
 from ...errors import ProgrammingError
 from ...gateway.home import HOME
 from ...parser.edits import Edit
-from ...parser.references import Reference, Sort
-from ...parser.search_path import MAIN, Place, SearchPath
+from ...parser.references import Reference, ReferenceKind
+from ...parser.search_path import MAIN, PathEntry, SearchPath
 from ...types import quote_identifier, quote_string
-from .namespace import Known
+from .namespace import Namespace
 from .targets import Head
 
-_HOME = Place(HOME, MAIN)
-_TEMPORARY = Place("temp", MAIN)
+_HOME = PathEntry(HOME, MAIN)
+_TEMPORARY = PathEntry("temp", MAIN)
 _PLAIN = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
 
 
-def is_usual(path: SearchPath) -> bool:
+def is_default_path(path: SearchPath) -> bool:
     """Return whether a search path resolves names just as the default does."""
     return bool(path.searched) and all(_same(place, _HOME) for place in path.searched)
 
@@ -31,14 +31,14 @@ def is_usual(path: SearchPath) -> bool:
 class Qualifier:
     """A `Qualifier` qualifies the names of one statement."""
 
-    def __init__(self, path: SearchPath, known: Known, head: Head) -> None:
+    def __init__(self, path: SearchPath, known: Namespace, head: Head) -> None:
         self._known = known
         self._head = head
-        self._places = [Place(place.database or HOME, place.schema) for place in path.searched]
+        self._places = [PathEntry(place.database or HOME, place.schema) for place in path.searched]
         self._named = {place.database.lower() for place in path.places}
         """The path names these databases. Only for them is `database.name` resolved through the path."""
         self._database = path.current.database or HOME
-        self._own: Place | None = None
+        self._own: PathEntry | None = None
         """This is the database and schema of the object that a DDL statement creates or alters."""
 
     def edits(self, references: Sequence[Reference]) -> Iterator[Edit]:
@@ -48,17 +48,19 @@ class Qualifier:
             self._own = self._place_for(made)
             if self._own is not None and (len(made.name) > 1 or not _same(self._own, _HOME)):
                 yield from self._at(self._own, made)
-        elif used and used[0].sort is Sort.RELATION:
+        elif used and used[0].sort is ReferenceKind.RELATION:
             self._own = self._find(used[0], self._places)
         for reference in (*used, *references):
             yield from (
-                self._of_schema(reference) if reference.sort is Sort.SCHEMA else self._of_use(reference)
+                self._of_schema(reference)
+                if reference.sort is ReferenceKind.SCHEMA
+                else self._of_use(reference)
             )
 
-    def _place_for(self, made: Reference) -> Place | None:
+    def _place_for(self, made: Reference) -> PathEntry | None:
         """Return the schema in which to create an object, or None if its name needs no qualification."""
-        if made.sort is Sort.SCHEMA:
-            return Place(self._database, MAIN) if len(made.name) == 1 else None
+        if made.sort is ReferenceKind.SCHEMA:
+            return PathEntry(self._database, MAIN) if len(made.name) == 1 else None
         there = (one for one in self._candidates(made, self._places) if self._has_schema(one))
         place = next(there, None)
         if place is None and len(made.name) == 1:
@@ -69,14 +71,18 @@ class Qualifier:
                 position=made.start + 1,
             )
         is_unknown = place is None and len(made.name) == 2 and not self._known.is_database(made.name[0])
-        return Place(self._database, made.name[0]) if is_unknown and made.name[0].lower() != "temp" else place
+        return (
+            PathEntry(self._database, made.name[0])
+            if is_unknown and made.name[0].lower() != "temp"
+            else place
+        )
 
-    def _has_schema(self, place: Place) -> bool:
+    def _has_schema(self, place: PathEntry) -> bool:
         return _same(place, _TEMPORARY) or self._known.has_schema(place.database, place.schema)
 
     def _of_schema(self, schema: Reference) -> Iterator[Edit]:
         if len(schema.name) == 1:
-            yield from self._at(Place(self._database, MAIN), schema)
+            yield from self._at(PathEntry(self._database, MAIN), schema)
 
     def _of_use(self, reference: Reference) -> Iterator[Edit]:
         is_read_there = self._is_read_at_own_place(reference)
@@ -96,12 +102,12 @@ class Qualifier:
 
     def _is_read_at_own_place(self, reference: Reference) -> bool:
         """Return whether DuckDB resolves a name in the schema of the view or table that contains it, for any caller."""
-        is_default = reference.sort is Sort.SEQUENCE and self._head.kind == "TABLE"
+        is_default = reference.sort is ReferenceKind.SEQUENCE and self._head.kind == "TABLE"
         is_attached = self._own is not None and self._own.database.lower() != HOME
         is_in_view = self._head.kind == "VIEW" and self._head.made is not None
         return is_in_view or reference.is_parent or (is_default and is_attached)
 
-    def _is_found_anyway(self, reference: Reference, place: Place, *, is_read_there: bool) -> bool:
+    def _is_found_anyway(self, reference: Reference, place: PathEntry, *, is_read_there: bool) -> bool:
         own = self._own
         if own is None or not is_read_there:
             return len(reference.name) == 1 and _same(place, _HOME)
@@ -110,35 +116,35 @@ class Qualifier:
                 return len(reference.name) == 1 and _same(place, _HOME) and _same(own, _HOME)
             return len(reference.name) == 1 and (_same(place, _HOME) or _same(place, own))
         # Omit the database name, since the file may be attached under another name next time.
-        is_beside = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
-        return is_beside and _same(place, own)
+        is_relative = len(reference.name) == 1 or reference.name[0].lower() == place.schema.lower()
+        return is_relative and _same(place, own)
 
     def _of_missing(self, reference: Reference) -> Iterator[Edit]:
         """Yield edits for an unresolved name: a method call `x.f()`, or an object that must stay hidden from the
         path."""
         *qualifiers, last = reference.name
         if reference.receiver is not None:
-            place = self._find(Reference(Sort.FUNCTION, (last,), 0, 0), self._places)
-            is_full = len(qualifiers) == 2 and self._known.has(Sort.FUNCTION, *reference.name)
+            place = self._find(Reference(ReferenceKind.FUNCTION, (last,), 0, 0), self._places)
+            is_full = len(qualifiers) == 2 and self._known.has(ReferenceKind.FUNCTION, *reference.name)
             if place is not None and not _same(place, _HOME) and not is_full:
                 start, dot, end = reference.receiver
-                yield Edit(start, start, f"{self._written(place, Sort.FUNCTION, (last,))}(")
+                yield Edit(start, start, f"{self._written(place, ReferenceKind.FUNCTION, (last,))}(")
                 yield Edit(dot, end, ", ")  # DuckDB accepts a trailing comma after the last argument.
                 return
         schema = qualifiers[0] if qualifiers else MAIN
         if len(qualifiers) < 2 and self._known.has(reference.sort, HOME, schema, last):
-            is_builtin = reference.sort in (Sort.FUNCTION, Sort.TYPE) or not self._places
-            first = Place("system", MAIN) if is_builtin else self._places[0]
-            yield from self._at(Place(self._database, schema) if qualifiers else first, reference)
+            is_builtin = reference.sort in (ReferenceKind.FUNCTION, ReferenceKind.TYPE) or not self._places
+            first = PathEntry("system", MAIN) if is_builtin else self._places[0]
+            yield from self._at(PathEntry(self._database, schema) if qualifiers else first, reference)
 
-    def _find(self, reference: Reference, places: Sequence[Place]) -> Place | None:
+    def _find(self, reference: Reference, places: Sequence[PathEntry]) -> PathEntry | None:
         """Return the first schema that contains the named object, or None."""
         for place in self._candidates(reference, places):
             if self._known.has(reference.sort, place.database, place.schema, reference.name[-1]):
                 return place
         return None
 
-    def _candidates(self, reference: Reference, places: Sequence[Place]) -> Sequence[Place]:
+    def _candidates(self, reference: Reference, places: Sequence[PathEntry]) -> Sequence[PathEntry]:
         """Return the schemas to search for a name. The first of two parts may be a schema or a database."""
         if len(reference.name) != 2:
             return places if len(reference.name) == 1 else ()
@@ -147,35 +153,37 @@ class Qualifier:
         if first.lower() in self._named:
             found += [place for place in places if first.lower() == place.database.lower()]
         if self._known.is_database(first):
-            return [*found, Place(first, MAIN)]
-        return [*found, Place(self._database, first)]
+            return [*found, PathEntry(first, MAIN)]
+        return [*found, PathEntry(self._database, first)]
 
-    def _at(self, place: Place, reference: Reference) -> Iterator[Edit]:
+    def _at(self, place: PathEntry, reference: Reference) -> Iterator[Edit]:
         """Yield the edit that makes a name refer to the object in `place`, unless it already does."""
         *qualifiers, last = reference.name
         is_home = place.database.lower() == HOME
-        if reference.sort is Sort.SCHEMA:
+        if reference.sort is ReferenceKind.SCHEMA:
             text = f"{quote_identifier(place.database)}.{quote_identifier(last)}"
             if not is_home:
                 yield Edit(reference.start, reference.end, text)
         elif not (is_home and qualifiers and qualifiers[0].lower() == place.schema.lower()):
             text = self._written(place, reference.sort, (last, *reference.behind), bare=reference.in_string)
             # In this position a type name cannot be qualified.
-            if reference.sort is Sort.TYPE and reference.is_source:
+            if reference.sort is ReferenceKind.TYPE and reference.is_source:
                 text = f"(SELECT unnest(enum_range(CAST(NULL AS {text}))))"
             yield Edit(reference.start, reference.end, quote_string(text) if reference.in_string else text)
 
-    def _written(self, place: Place, sort: Sort, name: Sequence[str], *, bare: bool = False) -> str:
+    def _written(
+        self, place: PathEntry, sort: ReferenceKind, name: Sequence[str], *, bare: bool = False
+    ) -> str:
         """Return a qualified name as SQL. `bare` omits needless quotes, for a string, in which no word is a keyword."""
         # A schema alone also finds the tables on a shard, but macros and types exist only on the gateway.
-        is_short = place.database.lower() == HOME and sort not in (Sort.FUNCTION, Sort.TYPE)
+        is_short = place.database.lower() == HOME and sort not in (ReferenceKind.FUNCTION, ReferenceKind.TYPE)
         parts = [place.schema, *name]
         if not is_short or self._known.is_database(place.schema):
             parts.insert(0, place.database)
         return ".".join(part if bare and _PLAIN.fullmatch(part) else quote_identifier(part) for part in parts)
 
 
-def _same(one: Place, other: Place) -> bool:
+def _same(one: PathEntry, other: PathEntry) -> bool:
     return ((one.database or HOME).lower(), one.schema.lower()) == (
         (other.database or HOME).lower(),
         other.schema.lower(),

@@ -3,20 +3,20 @@
 A query qualifies only if everything that it reads, also through views and macros, is a local table or rows generated
 from arguments. Files, frames, system tables and distributed tables disqualify it.
 
-`proxy/lines/holding.py` ensures that the session has run nothing in between, and reruns the query.
+`proxy/lines/held_query.py` ensures that the session has run nothing in between, and reruns the query.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from ...executor.dml.volatility import unsteady_call
+from ...executor.dml.volatility import volatile_call
 from ...executor.privileges.permission import may_have_policies
 from ...lazy import dataclass
 from ...parser.determinism import GENERATORS
 from ...parser.lexer import significant
 from ...parser.names import folded
-from ...parser.references import Reference, Sort, references
+from ...parser.references import Reference, ReferenceKind, references
 
 if TYPE_CHECKING:
     from ...executor.context import Context
@@ -24,20 +24,20 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
-class Moment:
-    """A `Moment` holds the version counters of a database's rows, catalog and settings."""
+class VersionStamp:
+    """A `VersionStamp` holds the version counters of a database's rows, catalog and settings."""
 
     rows: int
     definitions: int
     settings: int
 
 
-def moment_of(gateway: Gateway) -> Moment:
+def version_stamp(gateway: Gateway) -> VersionStamp:
     """Return the database's current version counters. This is very cheap."""
-    return Moment(gateway.versions.total, gateway.catalog.version, gateway.settings_version)
+    return VersionStamp(gateway.versions.total, gateway.catalog.version, gateway.settings_version)
 
 
-def is_repeatable(context: Context, sql: str, since: Moment) -> bool:
+def is_repeatable(context: Context, sql: str, since: VersionStamp) -> bool:
     """Return whether all runs of a query begun after `since` have read the same data. `sql` has resolved names."""
     gateway = context.gateway
     if context.has_own_macros or gateway.has_foreign_functions:
@@ -48,7 +48,7 @@ def is_repeatable(context: Context, sql: str, since: Moment) -> bool:
     if tables is None:
         return False
     # The order matters: a write that finishes between the two reads is counted by the second.
-    is_changing, now = gateway.versions.is_changing, moment_of(gateway)
+    is_changing, now = gateway.versions.is_changing, version_stamp(gateway)
     if tables and (is_changing or now.rows != since.rows):
         return False
     return (now.definitions, now.settings) == (since.definitions, since.settings)
@@ -60,10 +60,10 @@ def _tables_read(context: Context, sql: str) -> set[str] | None:
     texts, seen, tables = [sql], set[str](), set[str]()
     while texts:
         lexemes = significant(texts.pop())
-        if unsteady_call(lexemes) is not None:
+        if volatile_call(lexemes) is not None:
             return None
         for one in references(lexemes).names:
-            if one.sort is not Sort.RELATION and one.sort is not Sort.FUNCTION:
+            if one.sort is not ReferenceKind.RELATION and one.sort is not ReferenceKind.FUNCTION:
                 continue
             name = folded(one.name[-1])
             if not _is_known(context, one):
@@ -82,7 +82,7 @@ def _is_known(context: Context, reference: Reference) -> bool:
     *before, name = map(folded, reference.name)
     schema = ".".join(before) or "main"
     kinds = {known.kind for known in catalog.definitions if known.key[1:] == (schema, name)}
-    if reference.sort is Sort.FUNCTION:
+    if reference.sort is ReferenceKind.FUNCTION:
         return not reference.is_source or name in GENERATORS or "MACRO TABLE" in kinds
     if name in context.temporaries and not before:
         return name not in context.borrowed  # Only this session can write a temporary table.

@@ -23,7 +23,7 @@ from ...parser.edits import Edit, edited
 from ...parser.fingerprint import number_parameters
 from ...parser.lexer import Kind, Lexeme, first_word, significant
 from ...parser.names import folded
-from ...parser.references import References, Sort, references
+from ...parser.references import ReferenceKind, References, references
 from ...parser.search_path import MAIN, SearchPath
 from ...parser.show import UNRESERVED_LISTS
 from ...parser.statement import Statement
@@ -33,8 +33,8 @@ from ...postgres.dialect.translation import Translation, translation_of
 from ...storage import duck
 from ...types import quote_identifier, quote_string
 from . import arguments, schema_statements, setting_functions
-from .namespace import Known
-from .qualification import Qualifier, is_usual
+from .namespace import Namespace
+from .qualification import Qualifier, is_default_path
 from .targets import Head, head_of
 
 _REMEMBERED = 256
@@ -62,7 +62,7 @@ class Resolver:
     def __init__(self, context: Context, prepare: Callable[[], None]) -> None:
         self._context = context
         self._prepare = prepare
-        self._known = Known(context)
+        self._known = Namespace(context)
         self._texts: BoundedCache[tuple[str, bool], _Resolved] = BoundedCache(_REMEMBERED)
         self._has_names = False
         self._aliases: BoundedCache[str, str] = BoundedCache(_REMEMBERED)
@@ -78,8 +78,8 @@ class Resolver:
             known = self._texts.get((sql, only_names))
             if known is not None and known.has_names:
                 self._prepare()
-            if known is None or known.circumstances != self._circumstances():
-                known = self._anew(sql, only_names=only_names)
+            if known is None or known.circumstances != self._dependencies():
+                known = self._resolve(sql, only_names=only_names)
             return known.translation
         except Error as error:
             self._context.connections.transactions.fail(error)
@@ -93,10 +93,10 @@ class Resolver:
         return [
             name
             for name in names
-            if not any(self._known.has(Sort.RELATION, *place, name) for place in places)
+            if not any(self._known.has(ReferenceKind.RELATION, *place, name) for place in places)
         ]
 
-    def _circumstances(self) -> tuple[object, ...]:
+    def _dependencies(self) -> tuple[object, ...]:
         """Return all state on which the rewrite of a statement depends."""
         context, gateway = self._context, self._context.gateway
         settings = emulated_settings.values(context)
@@ -110,8 +110,8 @@ class Resolver:
             gateway.names_epoch,
         )
 
-    def _anew(self, sql: str, *, only_names: bool) -> _Resolved:
-        self._has_names, circumstances = False, self._circumstances()
+    def _resolve(self, sql: str, *, only_names: bool) -> _Resolved:
+        self._has_names, circumstances = False, self._dependencies()
         if only_names and first_word(sql) == "PREPARE":
             return _Resolved(None, False, circumstances)  # A prepared statement is stored as written.
         before = self._with_values(sql)
@@ -125,7 +125,7 @@ class Resolver:
 
     def _with_values(self, sql: str) -> Translation | None:
         """Replace a statement's computed names with string literals. Return None if there is nothing to replace."""
-        if is_usual(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
+        if is_default_path(self._context.search_path or SearchPath()) or _TAKES_NAMES.search(sql) is None:
             return None
         lexemes = significant(sql)
         head = head_of(lexemes)
@@ -143,7 +143,7 @@ class Resolver:
             text = written if resolved is None else resolved.text
             self._context.prepared[known.name.lower()] = replace(known, sql=text, written=written)
 
-    def note_prepared(self, sql: str) -> None:
+    def record_prepared(self, sql: str) -> None:
         """Record the original text of a PREPARE that ran in rewritten form. Ignore other statements."""
         statement = Statement(sql)
         if statement.verb != "PREPARE" or statement.kind is not StatementKind.PREPARED:
@@ -165,7 +165,7 @@ class Resolver:
         head = head_of(lexemes)
         found = references(lexemes, head.rest, has_columns=head.has_columns)
         edits: list[Edit] = []
-        if not is_usual(path):
+        if not is_default_path(path):
             whole = schema_statements.listing(lexemes, path, self._known)
             if whole is not None:
                 return [whole]
@@ -194,7 +194,7 @@ class Resolver:
     def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
         if not (found.names or head.used or head.made):
             return []
-        if lexemes[0].upper == "SHOW" and not (head.used or head.made) and _is_ours(lexemes):
+        if lexemes[0].upper == "SHOW" and not (head.used or head.made) and _is_duckraft_show(lexemes):
             return []
         self._has_names = True
         self._prepare()
@@ -216,7 +216,7 @@ class Resolver:
 
     def _alias(self, item: str) -> str:
         if item not in self._aliases:
-            with self._context.gateway.asking(about_rows=False) as connection:
+            with self._context.gateway.internal_connection(about_rows=False) as connection:
                 name = _name_of_column(connection, item)
             self._aliases[item] = "" if name is None else f" AS {quote_identifier(name)}"
         return self._aliases[item]
@@ -233,7 +233,7 @@ def _without_strings(
             yield Edit(one.start, one.end, quote_identifier(one.name[0]))
 
 
-def _is_ours(lexemes: list[Lexeme]) -> bool:
+def _is_duckraft_show(lexemes: list[Lexeme]) -> bool:
     """Return whether a SHOW is a duckraft command, regardless of table names."""
     return Statement(" ".join(lexeme.text for lexeme in lexemes)).kind is not StatementKind.QUERY
 

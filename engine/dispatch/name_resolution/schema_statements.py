@@ -7,12 +7,12 @@ from ...parser.edits import Edit
 from ...parser.lexer import Lexeme
 from ...parser.search_path import SearchPath
 from ...types import quote_identifier, quote_string
-from .namespace import Known
+from .namespace import Namespace
 
 _PLACE = "system.main.lower(database_name || '.' || schema_name)"
 
 
-def listing(lexemes: list[Lexeme], path: SearchPath, known: Known) -> Edit | None:
+def listing(lexemes: list[Lexeme], path: SearchPath, known: Namespace) -> Edit | None:
     """Return the edit that makes a statement such as SHOW TABLES honor the search path, or None for others."""
     words = [lexeme.upper or lexeme.text for lexeme in lexemes[:6] if lexeme.text != ";"]
     database = path.current.database or HOME

@@ -13,13 +13,13 @@ from ...parser.edits import Edit, folded_at, text_at
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.search_path import MAIN, SearchPath
 from ...types import quote_string
-from .qualification import is_usual
+from .qualification import is_default_path
 from .schema_statements import searched_sql
 
 _BARE = frozenset({"CURRENT_SCHEMA", "CURRENT_CATALOG"})
 
 
-def answers(lexemes: list[Lexeme], path: SearchPath, kept: Mapping[str, Value]) -> Iterator[Edit]:
+def answers(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]) -> Iterator[Edit]:
     """Yield edits that replace `current_schema()`, `current_setting('search_path')` and similar calls."""
     for index, lexeme in enumerate(lexemes):
         word = lexeme.upper
@@ -31,17 +31,17 @@ def answers(lexemes: list[Lexeme], path: SearchPath, kept: Mapping[str, Value]) 
             continue
         closing = matching_parenthesis(lexemes, index + 1) if text_at(lexemes, index + 1) == "(" else None
         if closing is not None:
-            yield from _of_call(word, lexemes[first].start, lexemes[index : closing + 1], path, kept)
-        elif word in _BARE and not is_usual(path):
+            yield from _of_call(word, lexemes[first].start, lexemes[index : closing + 1], path, emulated)
+        elif word in _BARE and not is_default_path(path):
             yield Edit(lexemes[first].start, lexeme.end, _text(_current(word, path)))
 
 
 def _of_call(
-    function: str, start: int, call: list[Lexeme], path: SearchPath, kept: Mapping[str, Value]
+    function: str, start: int, call: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]
 ) -> Iterator[Edit]:
     end = call[-1].end
     if function in ("CURRENT_SCHEMA", "CURRENT_DATABASE", "CURRENT_CATALOG") and len(call) == 3:
-        if not is_usual(path):
+        if not is_default_path(path):
             yield Edit(start, end, _text(_current(function, path)))
     elif function == "CURRENT_SCHEMAS" and len(call) > 3:
         named = [place.schema for place in path.places]
@@ -50,15 +50,15 @@ def _of_call(
         yield Edit(
             call[-1].start, end, f") AS BOOLEAN) WHEN true THEN {implied} WHEN false THEN {_list(named)} END)"
         )
-    elif function == "IN_SEARCH_PATH" and not is_usual(path):
+    elif function == "IN_SEARCH_PATH" and not is_default_path(path):
         yield Edit(start, call[1].end, "(system.main.lower(system.main.concat_ws('.', ")
         yield Edit(call[-1].start, end, f")) IN {searched_sql(path, 'system.main', 'system.pg_catalog')})")
     elif function == "CURRENT_SETTING" and len(call) == 4:
         name = (call[2].string or "").lower()
         if name in ("search_path", "schema"):
             yield Edit(start, end, _text(str(path) if name == "search_path" else path.current.schema))
-        elif name in kept:
-            yield Edit(start, end, kept[name].sql)
+        elif name in emulated:
+            yield Edit(start, end, emulated[name].sql)
 
 
 def _current(function: str, path: SearchPath) -> str:

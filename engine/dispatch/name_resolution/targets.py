@@ -9,19 +9,19 @@ from dataclasses import field, replace
 
 from ...lazy import dataclass
 from ...parser.lexer import Kind, Lexeme
-from ...parser.references import Reference, Sort, in_string, reference_at
+from ...parser.references import Reference, ReferenceKind, in_string, reference_at
 from ...parser.target import start_of_target
 
 _SORTS = {
-    "TABLE": Sort.RELATION,
-    "VIEW": Sort.RELATION,
-    "COLUMN": Sort.RELATION,
-    "MACRO": Sort.FUNCTION,
-    "FUNCTION": Sort.FUNCTION,
-    "TYPE": Sort.TYPE,
-    "SEQUENCE": Sort.SEQUENCE,
-    "INDEX": Sort.INDEX,
-    "SCHEMA": Sort.SCHEMA,
+    "TABLE": ReferenceKind.RELATION,
+    "VIEW": ReferenceKind.RELATION,
+    "COLUMN": ReferenceKind.RELATION,
+    "MACRO": ReferenceKind.FUNCTION,
+    "FUNCTION": ReferenceKind.FUNCTION,
+    "TYPE": ReferenceKind.TYPE,
+    "SEQUENCE": ReferenceKind.SEQUENCE,
+    "INDEX": ReferenceKind.INDEX,
+    "SCHEMA": ReferenceKind.SCHEMA,
 }
 _ON_TABLES = frozenset({"INDEX", "TRIGGER"})
 _DEFINING = frozenset({"CREATE", "DROP", "ALTER", "COMMENT", "REFRESH"})
@@ -58,31 +58,31 @@ def head_of(lexemes: list[Lexeme]) -> Head:
         inner = head_of(lexemes[at:]) if is_body else Head()
         return replace(inner, rest=inner.rest + at * is_body)
     if first in _DEFINING and second != "POLICY":
-        return _of_definition(lexemes, words)
+        return _ddl_head(lexemes, words)
     if first in ("GRANT", "REVOKE") or first in _DEFINING:
         at = words.index("ON") + 1 if "ON" in words else len(words)
-        sort = Sort.SEQUENCE if words[at : at + 1] == ["SEQUENCE"] else Sort.RELATION
+        sort = ReferenceKind.SEQUENCE if words[at : at + 1] == ["SEQUENCE"] else ReferenceKind.RELATION
         at += words[at : at + 1] in (["TABLE"], ["SEQUENCE"])
         return Head(len(words), _listed(lexemes, at, sort)[0])
     if first in _OF_SHARDS and second in ("SHARD", "SHARDS"):
         at = next((at for at, word in enumerate(words) if word in ("OF", "FROM")), len(words))
         at += words[at + 1 : at + 2] == ["TABLE"]
-        return Head(len(words), _listed(lexemes, at + 1, Sort.RELATION)[0])
+        return Head(len(words), _listed(lexemes, at + 1, ReferenceKind.RELATION)[0])
     if words[:2] == ["CHECK", "TABLE"]:
-        return Head(len(words), _listed(lexemes, 2, Sort.RELATION)[0])
+        return Head(len(words), _listed(lexemes, 2, ReferenceKind.RELATION)[0])
     if words[:2] == ["RESTORE", "TABLE"] or words[:3] == ["SHOW", "COMMITS", "OF"]:
         # The table may have been dropped, so resolve it in the schema where it would be created.
-        named = _listed(lexemes, 2 + (first == "SHOW"), Sort.RELATION)[0]
+        named = _listed(lexemes, 2 + (first == "SHOW"), ReferenceKind.RELATION)[0]
         return Head(len(words), made=next(iter(named), None), kind="TABLE")
     if first in ("PRAGMA", "CALL") and second in _PRAGMAS and len(lexemes) > 3:
         if lexemes[3].kind is Kind.STRING:
-            return Head(len(words), in_string(lexemes[3], Sort.RELATION))
-        bare = _listed(lexemes, 3, Sort.RELATION)[0]
+            return Head(len(words), in_string(lexemes[3], ReferenceKind.RELATION))
+        bare = _listed(lexemes, 3, ReferenceKind.RELATION)[0]
         return Head(len(words), [replace(one, in_string=True) for one in bare])
     return Head()
 
 
-def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
+def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
     at = start_of_target(lexemes)
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:
@@ -92,26 +92,28 @@ def _of_definition(lexemes: list[Lexeme], words: list[str]) -> Head:
     at += words[at - 1] == "RECURSIVE"
     if kind == "TRIGGER" or (kind == "INDEX" and words[0] == "CREATE"):
         at = words.index("ON", at) + 1 if "ON" in words[at:] else len(words)
-        used, rest = _listed(lexemes, at + (words[at : at + 1] == ["ONLY"]), Sort.RELATION)
+        used, rest = _listed(lexemes, at + (words[at : at + 1] == ["ONLY"]), ReferenceKind.RELATION)
         return Head(rest, used, kind=kind)
     at += words[0] == "ALTER" and words[at : at + 1] == ["ONLY"]
     used, rest = _listed(lexemes, at, _SORTS[kind])
     if kind == "SEQUENCE" and "OWNED" in words[rest:]:
-        used += map(_of_column, _listed(lexemes, words.index("OWNED", rest) + 2, Sort.RELATION)[0])
+        used += map(
+            _table_of_column, _listed(lexemes, words.index("OWNED", rest) + 2, ReferenceKind.RELATION)[0]
+        )
     if words[0] != "CREATE" or not used:
-        return Head(rest, list(map(_of_column, used)) if kind == "COLUMN" else used, kind=kind)
+        return Head(rest, list(map(_table_of_column, used)) if kind == "COLUMN" else used, kind=kind)
     is_temporary = "TEMP" in words[:at] or "TEMPORARY" in words[:at]
     return Head(rest, used[1:], None if is_temporary else used[0], kind)
 
 
-def _of_column(column: Reference) -> Reference:
+def _table_of_column(column: Reference) -> Reference:
     """Return the table part of a qualified column name, with the span of the whole name."""
     return (
         column if len(column.name) == 1 else replace(column, name=column.name[:-1], behind=column.name[-1:])
     )
 
 
-def _listed(lexemes: list[Lexeme], index: int, sort: Sort) -> tuple[list[Reference], int]:
+def _listed(lexemes: list[Lexeme], index: int, sort: ReferenceKind) -> tuple[list[Reference], int]:
     """Return the comma-separated names that begin at `index`, and the index after them."""
     names: list[Reference] = []
     while (found := reference_at(lexemes, index, sort)) is not None:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import accumulate
 from typing import Any
 
-from ...parser.dml import ChangeParts, Match, relation_name
+from ...parser.dml import DmlParts, Match, relation_name
 from ...parser.reader import Piece
 from ...storage import duck
 from ...types import quote_identifier
@@ -21,7 +21,7 @@ SOURCE_ROW = "duckraft source row"
 
 
 def qualifiers(
-    connection: duck.Connection, parts: ChangeParts, alias: str, columns: Sequence[str]
+    connection: duck.Connection, parts: DmlParts, alias: str, columns: Sequence[str]
 ) -> dict[int, str]:
     """Return the qualifier to insert before each ambiguous name, by the name's offset in the statement.
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from ...catalog.model import Table
-from ...gateway.connections.reach import sayer
+from ...gateway.connections.referenced_names import name_matcher
 from ...gateway.participants.lookup import participant_of
 from ...gateway.participants.unique_checks import takes_batches
 from ...lazy import regex
@@ -13,14 +13,14 @@ from ...parser.classify import StatementKind
 from ...parser.insert import InsertParts
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ..context import Context
 from .conflict import computed_conflict
-from .keys.conflicts import kept_conflict
+from .keys.conflicts import arbiter_keys
 from .write_target import WriteTarget
 
 _NAMES_TABLE = regex(r"(?i)\b(?:from|table|pivot\w*|unpivot|summarize|describe|show)\b")
-_HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{HANDED_IN}"\)$)')
+_HANDED_IN = regex(rf'(?is)^SELECT \* FROM \((?=SELECT (?:(?!select).)* FROM "{INPUT_ROWS}"\)$)')
 """This matches the start of the query through which a coordinator sends rows to a group."""
 _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 
@@ -63,7 +63,7 @@ def source_tables(context: Context, statement: Statement) -> set[tuple[str, str]
     # Columns and strings before the first FROM or similar keyword may look like table names.
     if not context.gateway.calls_macro(text):
         text = "" if (first := _NAMES_TABLE.search(text)) is None else text[first.start() :]
-    says = sayer(text, catalog)
+    says = name_matcher(text, catalog)
     if any(map(says, context.temporaries)):  # A temporary object may be a view.
         return None
     return {key for key in catalog.tables if says(key[1])}
@@ -87,7 +87,7 @@ def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> b
     gateway = context.gateway
     return (
         bool(table.shard_key)
-        and not kept_conflict(gateway, table, parts)
+        and not arbiter_keys(gateway, table, parts)
         and participant_of(gateway, context.connections, table).can_evaluate(parts.on_conflict)
         and computed_conflict(gateway, table, parts) is None
     )

@@ -19,10 +19,10 @@ from ...storage.returning import WantsExact
 from ...types import Parameters
 from .. import derived_tables, last_value
 from ..context import Context
-from ..queries.own_rows import changing_own
+from ..queries.own_rows import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import lock_used
-from .temporary import is_about_temporary, note_change
+from .temporary import is_about_temporary, record_native_write
 
 if TYPE_CHECKING:
     from .write_target import WriteTarget
@@ -35,8 +35,10 @@ _RUN_NOTHING = frozenset(
 
 def change(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run an INSERT, UPDATE, DELETE, MERGE, TRUNCATE or COPY … FROM, and the triggers that it fires."""
-    from .drawn_values import keys_drawn  # Imported lazily, like the following: they need the planner.
     from .events import has_steps
+    from .generated_keys import (
+        with_generated_keys,
+    )  # Imported lazily, like the following: they need the planner.
     from .point.execution import accept
     from .shapes import WriteShapes
 
@@ -48,7 +50,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
         transaction.check_may_write(statement.kind.value.upper())
         lock_used(context, statement)
         if not has_steps(context, statement):
-            with keys_drawn(context, statement) as keyed:
+            with with_generated_keys(context, statement) as keyed:
                 result = _run(context, keyed, parameters, may_batch=is_outermost)
             accept(context, sql, draws_keys=keyed is not statement and not context.gateway.catalog.grouped)
             if not context.has_own_macros:
@@ -61,7 +63,7 @@ def change(context: Context, statement: Statement, parameters: Parameters) -> Re
     return fire(context, statement, parameters, step)
 
 
-def has_changes_within(context: Context, statement: Statement) -> bool:
+def has_dml_ctes(context: Context, statement: Statement) -> bool:
     """Return whether a statement has DML in a WITH clause and writes a catalog table, so DuckDB cannot run it."""
     if not statement.nested_writes or statement.kind in _RUN_NOTHING:
         return False
@@ -71,7 +73,7 @@ def has_changes_within(context: Context, statement: Statement) -> bool:
     return any(name and context.gateway.find_placed(name) is not None for name in names)
 
 
-def change_within(
+def run_dml_ctes(
     context: Context,
     statement: Statement,
     parameters: Parameters,
@@ -89,7 +91,7 @@ def with_native_changes(context: Context, statement: Statement, run: Callable[[]
         statement.nested_writes if statement.kind in (StatementKind.QUERY, StatementKind.ROW_LOCKS) else []
     )
     for one in found:
-        note_change(context, one)
+        record_native_write(context, one)
     result = run()
     if found:  # DuckDB would roll the changes back if the client closed the result before its last row.
         result.complete(context.gateway.scratch.path)
@@ -104,10 +106,10 @@ def step(
     old_rows: str = "",
 ) -> Result:
     """Run one of the writes that make up a statement; see `steps.Step`."""
-    from .drawn_values import keys_drawn
+    from .generated_keys import with_generated_keys
 
     fill_system_tables(context.gateway, statement.text)
-    with keys_drawn(context, statement) as keyed:
+    with with_generated_keys(context, statement) as keyed:
         return _run(context, keyed, parameters, wants, old_rows)
 
 
@@ -127,9 +129,9 @@ def _run(
     from ...gateway.participants.lookup import participant_of
     from . import dml
     from .batch_targets import as_batch
-    from .keys.enforcement import keeping
+    from .keys.enforcement import enforce_constraints
     from .keys.lock_scope import narrowed
-    from .returning import exactly, wants_exact
+    from .returning import exact_result, wants_exact
     from .targets import WriteTargets
 
     sql, gateway, connections = statement.text, context.gateway, context.connections
@@ -153,7 +155,7 @@ def _run(
         table = targets[0].table if targets else None
         if (context.has_own_state or gateway.sequences.may_draw(sql)) and "returning" in sql.lower():
             _refuse_draws_in_returning(context, statement, is_listed=table is not None)
-        if context.gateway.makes_changes and (
+        if context.gateway.accepts_writes and (
             transaction.isolation is Isolation.SERIALIZABLE
             or (transaction.implicit and context.default_isolation is Isolation.SERIALIZABLE)
         ):
@@ -162,7 +164,7 @@ def _run(
             participant = participant_of(gateway, connections, some[0].table if some else None)
             stack.enter_context(participant.writing(some))
         if table is None:
-            note_change(context, statement)
+            record_native_write(context, statement)
         if connections.remote is not None:
             statement, parameters = stack.enter_context(
                 connections.remote.fetching(statement, parameters, table)
@@ -171,19 +173,19 @@ def _run(
 
         def run() -> Result:
             reads_here = table is None or (targets[0].reads_tables and not table.is_distributed)
-            with changing_own(context) if reads_here else nullcontext():
-                worded = statement.in_words(with_rowids(context, statement.text))
+            with own_writes_overlay(context) if reads_here else nullcontext():
+                worded = statement.with_text(with_rowids(context, statement.text))
                 return dml.run(gateway, connections, worded, parameters, targets, old_rows)
 
-        result = keeping(context, targets, run, change)
-        return result if exact is None or wants is not None else exactly(result)
+        result = enforce_constraints(context, targets, run, change)
+        return result if exact is None or wants is not None else exact_result(result)
 
 
 def _refuse_draws_in_returning(context: Context, statement: Statement, *, is_listed: bool) -> None:
     """Reject sequence calls in a RETURNING that `is_returned_here` cannot handle. `is_listed` marks a catalog table."""
-    from .events import drawing
+    from .events import sequence_texts
 
-    texts = drawing(context, statement.returning or "")
+    texts = sequence_texts(context, statement.returning or "")
     if any(is_listed or context.gateway.sequences.advances_any(text) for text in texts):
         raise NotSupportedError(
             "nextval and setval are not supported in RETURNING of this statement",
@@ -199,7 +201,7 @@ def _by_participant(targets: Sequence[WriteTarget]) -> list[list[WriteTarget]]:
 
 def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> None:
     """Lock what a write reads, besides the rows that it writes, until the end of the transaction."""
-    from ...gateway.connections.reach import reached
+    from ...gateway.connections.referenced_names import reachable_tables
 
     if guards := context.connections.row_guards:
         sql = " ".join([sql, *(one.text for one in guards.values())])
@@ -207,5 +209,7 @@ def _lock_read(context: Context, sql: str, targets: Sequence[WriteTarget]) -> No
         return  # A write with known keys reads nothing else.
     catalog = context.gateway.catalog
     context.connections.transactions.lock_read(
-        (table, shard) for table in reached(sql, catalog, catalog.ready_tables()) for shard in table.homes
+        (table, shard)
+        for table in reachable_tables(sql, catalog, catalog.ready_tables())
+        for shard in table.homes
     )

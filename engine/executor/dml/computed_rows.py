@@ -15,15 +15,15 @@ from dataclasses import field, replace
 
 from ...catalog.model import Table
 from ...errors import NoShardError, Notice, NotSupportedError, ProgrammingError
-from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
-from ...gateway.composed import Composed, check, execute, shown_as
+from ...gateway.columns import Insertable, TableColumns, column_of, described_columns, stand_in
+from ...gateway.composed import ComposedSql, check, execute, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import ROW, SHARD, Participant
 from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
 from ...lazy import dataclass
-from ...parser.dml import Action, ChangeParts, takes_all_columns, unqualified
+from ...parser.dml import Action, DmlParts, takes_all_columns, unqualified
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...sharding import SpreadStrategy
@@ -40,9 +40,9 @@ from .staged_change import (
     StagedChange,
     Step,
     apply,
+    row_routes,
     staging_table,
     value_name,
-    ways_of,
 )
 
 _STAND_IN = "__duckraft_target"
@@ -80,11 +80,11 @@ class Target:
     table: Table
     alias: str
     shards: tuple[int, ...]
-    described: Described
+    described: TableColumns
     identity: Identity
     participant: Participant
     text: str
-    parts: ChangeParts
+    parts: DmlParts
     qualifiers: Mapping[int, str] = field(default_factory=dict)
     keeps_old: bool = False
     policies: PolicyChecks | None = None
@@ -100,7 +100,7 @@ class Target:
         return self.described.insertable
 
     @property
-    def text_beside(self) -> str:
+    def text_without_target(self) -> str:
         """Return the statement's text without the target's name, followed by any policy conditions."""
         conditions = "" if self.policies is None else f"\n{self.policies.guard.text}"
         return f"{self.text[: self.parts.target_start]} {self.text[self.parts.target_end :]}{conditions}"
@@ -124,7 +124,7 @@ def target_of(
     gateway: Gateway,
     connections: SessionConnections,
     table: Table,
-    parts: ChangeParts,
+    parts: DmlParts,
     text: str,
     shards: Sequence[int],
     parameters: Parameters,
@@ -156,11 +156,11 @@ def target_of(
         policies,
     )
     _check_no_row_numbers(target)
-    _judge(connections, target, parameters)
+    _validate(connections, target, parameters)
     return target
 
 
-def _judge(connections: SessionConnections, target: Target, parameters: Parameters) -> None:
+def _validate(connections: SessionConnections, target: Target, parameters: Parameters) -> None:
     """Validate the user's statement against a stand-in table in DuckDB. Raises errors.Error."""
     parts = target.parts
     text = target.text
@@ -174,7 +174,7 @@ def _judge(connections: SessionConnections, target: Target, parameters: Paramete
     connection = connections.gateway
     made = stand_in(connection, target.table, target.described, _STAND_IN)
     with made, shown_as(_STAND_IN, target.table.name):
-        check(connection, Composed(tuple(pieces)), parameters)
+        check(connection, ComposedSql(tuple(pieces)), parameters)
 
 
 def change_rows(
@@ -206,14 +206,14 @@ def change_rows(
         rows += [Piece(" WHERE (", None), *target.own(parts.condition), Piece("\n)", None)]
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, [computed], rows, stage, parameters)
-        result = carry(connections, target, [computed], stage, parameters)
+        result = apply_staged(connections, target, [computed], stage, parameters)
         if old_rows:
             old = ", ".join(old_name(column.name) for column in target.table.columns)
             duck.execute(connections.gateway, f"INSERT INTO {old_rows} SELECT {old} FROM {stage}")
         return result
 
 
-def carry(
+def apply_staged(
     connections: SessionConnections,
     target: Target,
     computed: Sequence[Computed],
@@ -234,7 +234,7 @@ def carry(
         )
     if target.policies is not None:
         target.policies.check_staged([one.step for one in computed], stage, target.parts.verb)
-    ways = ways_of(connections.gateway, stage)
+    ways = row_routes(connections.gateway, stage)
     if any(place is None for _, _, place in ways):
         raise _not_placed(connections.gateway, target, computed, stage)
     if (on_staged := connections.transactions.keys.on_staged) is not None:
@@ -271,10 +271,10 @@ def stage_rows(
     """
     place = f"CAST({_place(target, computed)} AS INTEGER) AS {PLACE}"
     pieces = [Piece("SELECT * FROM (", None), *rows, Piece(f"\n) WHERE {STEP} IS NOT NULL", None)]
-    query = Composed(tuple((piece.text, piece.offset) for piece in pieces))
-    with target.participant.reading(query, parameters, target.text_beside) as source:
+    query = ComposedSql(tuple((piece.text, piece.offset) for piece in pieces))
+    with target.participant.reading(query, parameters, target.text_without_target) as source:
         create = f"CREATE OR REPLACE TABLE {stage} AS SELECT *, {place} FROM ("
-        execute(connections.gateway, Composed(((create, None), *source.pieces, (")", None))), parameters)
+        execute(connections.gateway, ComposedSql(((create, None), *source.pieces, (")", None))), parameters)
 
 
 def step_of(target: Target, number: int, action: Action, values: Sequence[Assigned] = ()) -> Computed:
@@ -345,8 +345,8 @@ def _place(target: Target, computed: Sequence[Computed]) -> str:
     for one in computed:
         step = one.step
         if step.action is Action.INSERT and isinstance(table.strategy, SpreadStrategy):
-            dealt = target.participant.turn(table)
-            place = f"(system.main.row_number() OVER () - 1 + {dealt}) % {table.strategy.shard_count}"
+            first_shard = target.participant.turn(table)
+            place = f"(system.main.row_number() OVER () - 1 + {first_shard}) % {table.strategy.shard_count}"
         elif step.action is Action.INSERT and not table.shard_key:
             place = "0"
         elif step.action is Action.INSERT or step.moves:
@@ -419,7 +419,7 @@ def _check_no_row_numbers(target: Target) -> None:
             )
 
 
-def _expressions(parts: ChangeParts) -> Iterable[Piece]:
+def _expressions(parts: DmlParts) -> Iterable[Piece]:
     """Return the user's expressions that the gateway evaluates with the target in scope."""
     found = [parts.condition]
     for clause in parts.clauses:

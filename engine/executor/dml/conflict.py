@@ -20,7 +20,7 @@ from ...gateway.connections import SessionConnections
 from ...gateway.constraints.enforced_keys import Key, key_of
 from ...gateway.gateway import Gateway
 from ...gateway.participants.unique_checks import keys_on_shards
-from ...gateway.participants.upserts import Resolution, merge_sql, replacing, same_key
+from ...gateway.participants.upserts import Resolution, merge_sql, replace_assignments, same_key
 from ...gateway.results.result import Result
 from ...parser.determinism import is_replayable_expression
 from ...parser.insert import ConflictUpdate, InsertParts, parse_conflict
@@ -28,11 +28,11 @@ from ...parser.mentions import keywords
 from ...parser.parameters import parameters_in
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from .duplicate_keys import repeated_rows, tell_repeated
+from .duplicate_keys import repeated_rows, report_duplicates
 from .keys.conflicts import keep_first
 from .merge import run_merge
 from .policy_checks import policy_checks
-from .replayability import own_names, unsteady_defaults
+from .replayability import user_defined_names, volatile_defaults
 from .returning_order import in_order, without_mark
 
 
@@ -54,8 +54,8 @@ def computed_conflict(
     """
     clause = parts.on_conflict
     if "DEFAULT" in keywords(clause):
-        is_needed = is_needed or bool(unsteady_defaults(gateway, insertable_columns(gateway, table)))
-    if not is_needed and is_replayable_expression(clause, own_names(gateway)):
+        is_needed = is_needed or bool(volatile_defaults(gateway, insertable_columns(gateway, table)))
+    if not is_needed and is_replayable_expression(clause, user_defined_names(gateway)):
         return moving_conflict(table, parts)
     conflict = parse_conflict(parts.tail)
     if conflict is None:
@@ -81,12 +81,14 @@ def named_replacement(gateway: Gateway, table: Table, parts: InsertParts, unstea
 
 def as_update(parts: InsertParts, columns: Sequence[Insertable], key: Sequence[str]) -> InsertParts:
     """Rewrite INSERT OR REPLACE as ON CONFLICT, given the table's `columns` and its only unique `key`."""
-    sets = replacing(parts.columns or [one.column.name for one in columns], key)
+    sets = replace_assignments(parts.columns or [one.column.name for one in columns], key)
     action = f"UPDATE SET {sets}" if sets else "NOTHING"
     return replace(parts, verb="INSERT INTO", tail=f"ON CONFLICT DO {action} {parts.tail}")
 
 
-def told_by(gateway: Gateway, table: Table, parts: InsertParts, given: Sequence[str]) -> tuple[str, ...]:
+def returning_match_columns(
+    gateway: Gateway, table: Table, parts: InsertParts, given: Sequence[str]
+) -> tuple[str, ...]:
     """Return the columns that match an upsert's RETURNING rows to its input rows.
 
     An inserted row keeps all `given` input columns. Of an updated row, only the conflict columns are known.
@@ -122,7 +124,9 @@ def run_conflict(
         keep_first(connections.gateway, [target], rows)
         if (policies := policy_checks(gateway, connections, table)) is not None:
             policies.check_conflicts(rows, target.texts, has_condition=conflict.condition is not None)
-        on = same_key(table, parts.alias or table.name, target.parts, target.condition, target.exactly)
+        on = same_key(
+            table, parts.alias or table.name, target.parts, target.condition, target.without_collation
+        )
         names = [quote_identifier(one.column.name) for one in columns]
         resolution = Resolution(conflict.sets, conflict.condition, conflict.returning)
         sql = merge_sql(table, parts, names, rows, on, resolution)
@@ -144,7 +148,7 @@ def check_repeated(
     """
     columns = conflict_columns(gateway, table, parts)
     if columns:
-        tell_repeated(connections, table, columns, repeated_rows(connections.gateway, rows, columns))
+        report_duplicates(connections, table, columns, repeated_rows(connections.gateway, rows, columns))
 
 
 def conflict_columns(gateway: Gateway, table: Table, parts: InsertParts) -> tuple[str, ...]:

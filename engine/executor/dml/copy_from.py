@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...gateway.columns import Described, Insertable, column_of, described_columns, stand_in
-from ...gateway.composed import Composed, at_position, check, numbered_from, shown_as
+from ...gateway.columns import Insertable, TableColumns, column_of, described_columns, stand_in
+from ...gateway.composed import ComposedSql, at_position, check, numbered_from, shown_as
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.statements import counted
@@ -19,10 +19,10 @@ from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
 from ...storage import duck
 from ...types import Column, Parameters, quote_identifier, quote_string
-from .given_rows import with_defaults
+from .input_rows import with_defaults
 from .insert import load_all
 from .job import Load
-from .rejected_lines import telling_rejects, with_rejects
+from .rejected_lines import report_rejects, with_rejects
 from .write_target import WriteTarget
 
 _STAND_IN = "__duckraft_copied"
@@ -89,7 +89,7 @@ def run_copy(
     with numbered_from(sql):
         described = described_columns(gateway, table)
         rows = copied_rows(connections, table, described, numbered, parts, parameters)
-    with at_position(None), telling_rejects(connections, table, rows.options):
+    with at_position(None), report_rejects(connections, table, rows.options):
         job = Load(table, tuple(column.name for column in rows.columns), rows.query, parameters)
         result = load_all(gateway, connections, job, locked)
     result.tag = f"COPY {result.rowcount}"
@@ -98,7 +98,7 @@ def run_copy(
 
 @dataclass(frozen=True, slots=True)
 class CopiedRows:
-    """`CopiedRows` has the `query` for the rows to insert, with defaults, and the `options` for `telling_rejects`."""
+    """`CopiedRows` has the `query` for the rows to insert, with defaults, and the `options` for `report_rejects`."""
 
     columns: Sequence[Column]
     query: str
@@ -108,7 +108,7 @@ class CopiedRows:
 def copied_rows(
     connections: SessionConnections,
     table: Table,
-    described: Described,
+    described: TableColumns,
     text: str,
     parts: CopyParts,
     parameters: Parameters,
@@ -117,7 +117,7 @@ def copied_rows(
     given, count = _columns(table, described.insertable, parts)
     file = _file(parts.file, parameters)
     kind = format_of(file, dict(parts.options))
-    _judge(connections, table, described, text, parts, file)
+    _validate(connections, table, described, text, parts, file)
     options = with_rejects(kind, dict(parts.options))
     query = _file_query(file, kind, dict(options), given[:count])
     return CopiedRows(given, with_defaults(given, count, described.insertable, query), options)
@@ -139,28 +139,28 @@ def as_insert(
     described = described_columns(gateway, table)
     given, count = _columns(table, described.insertable, parts)
     file = _file(parts.file, parameters)
-    _judge(connections, table, described, text, parts, file)
+    _validate(connections, table, described, text, parts, file)
     options = dict(parts.options)
     query = _file_query(file, format_of(file, options), options, given[:count])
     names = ", ".join(quote_identifier(column.name) for column in given[:count])
     return query, f"INSERT INTO {'.'.join(map(quote_identifier, parts.name))} ({names}) {rows}"
 
 
-def _judge(
+def _validate(
     connections: SessionConnections,
     table: Table,
-    described: Described,
+    described: TableColumns,
     text: str,
     parts: CopyParts,
     file: str,
 ) -> None:
     """Check with DuckDB that the file has the columns that the statement fills. Raises errors.Error."""
     between = (text[parts.name_end : parts.file_start], parts.name_end)
-    behind = parts.file_start + len(parts.file)
-    pieces = ((f"COPY temp.{_STAND_IN}", None), between, (file, None), (text[behind:], behind))
+    file_end = parts.file_start + len(parts.file)
+    pieces = ((f"COPY temp.{_STAND_IN}", None), between, (file, None), (text[file_end:], file_end))
     connection = connections.gateway
     with stand_in(connection, table, described, _STAND_IN), shown_as(_STAND_IN, table.name):
-        check(connection, Composed(pieces))
+        check(connection, ComposedSql(pieces))
 
 
 def _file(file: str, parameters: Parameters) -> str:

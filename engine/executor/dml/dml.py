@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from ...catalog.grouped import is_beside
+from ...catalog.distributed import is_stored_with
 from ...catalog.model import Table, UniqueKey
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.collations import Collations
-from ...gateway.columns import drawing_defaults
-from ...gateway.composed import Composed, check, numbered_from
+from ...gateway.columns import sequence_defaults
+from ...gateway.composed import ComposedSql, check, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
@@ -30,11 +30,11 @@ from ...gateway.results.result import Result
 from ...gateway.shards.names import user_table
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
-from ...parser.dml import ChangeParts
+from ...parser.dml import DmlParts
 from ...parser.parameters import check_parameters
-from ...parser.sequences import draws
+from ...parser.sequences import may_advance_sequence
 from ...parser.statement import Statement
-from ...parser.table_lists import on_one
+from ...parser.table_lists import single_table_statement
 from ...planner.analysis import Analysis, TableRef, analyse
 from ...planner.colocation import aligned
 from ...planner.comparison import Constant, constant_of
@@ -42,7 +42,7 @@ from ...planner.conditions import Conditions, collect
 from ...planner.plan import TableRoute
 from ...planner.route import routers
 from ...planner.target_keys import target_ref
-from ...planner.unique_keys import OfColumn, named_key
+from ...planner.unique_keys import ColumnComparison, named_key
 from ...storage import duck
 from ...types import Parameters
 from .computed_rows import Target, change_rows, target_of
@@ -50,7 +50,7 @@ from .copy_from import run_copy
 from .insert import run_insert, values_shard
 from .merge import merge
 from .pinned_keys import PinnedRows
-from .replayability import may_run_again, may_run_on_one_shard
+from .replayability import is_replayable_write, may_run_on_one_shard
 
 if TYPE_CHECKING:
     from .write_target import WriteTarget
@@ -113,7 +113,7 @@ def routes_of_change(
             )
     if not routes:
         # No catalog table is involved, so DuckDB validates the statement.
-        check(connections.gateway, Composed(((statement.text, 0),)), parameters)
+        check(connections.gateway, ComposedSql(((statement.text, 0),)), parameters)
     return routes
 
 
@@ -137,7 +137,7 @@ def _all_shards(table: Table) -> tuple[int, ...]:
     return tuple(range(table.strategy.shard_count))
 
 
-_DIFFERS = "it is not deterministic"
+_NONDETERMINISTIC = "it is not deterministic"
 _MOVES = "updating the shard key can move rows between shards"
 
 
@@ -153,12 +153,12 @@ class PlannedChange:
     """
 
     table: Table
-    parts: ChangeParts
+    parts: DmlParts
     text: str
     routes: tuple[TableRoute, ...]
     across: str | None
     pinned: PinnedRows | None = None
-    by_unique: tuple[UniqueKey, tuple[OfColumn, ...]] | None = None
+    by_unique: tuple[UniqueKey, tuple[ColumnComparison, ...]] | None = None
     moved: PinnedRows | None = None
 
     @property
@@ -181,7 +181,7 @@ def _change(
     sql = statement.text
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
-        return _elsewhere(gateway, connections, statement, parameters, verb)
+        return _run_in_duckdb(gateway, connections, statement, parameters, verb)
     is_staged = bool(old_rows) or connections.transactions.keys.on_staged is not None
     table, participant = planned.table, participant_of(gateway, connections, planned.table)
     if (
@@ -196,7 +196,7 @@ def _change(
         return combined(verb, participant.execute(table, shards, sql, parameters, returning=returning))
     check_parameters(planned.text, parameters)
     with numbered_from(sql):
-        target = _judged_target(gateway, connections, planned, parameters)
+        target = _validated_target(gateway, connections, planned, parameters)
         if verb == "MERGE":
             return merge(connections, target, parameters)
         return change_rows(connections, target, parameters, old_rows)
@@ -210,15 +210,15 @@ def _reads_changed_reference(connections: SessionConnections, planned: PlannedCh
     return any(route.table.is_reference and own.is_changed(route.table, 0) for route in planned.routes[1:])
 
 
-def _elsewhere(
+def _run_in_duckdb(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters, verb: str
 ) -> Result:
     """Pass a write of a non-catalog table to DuckDB, which modifies a temporary table or reports the error."""
     sql = statement.text
-    connections.transactions.show_own(sql)
+    connections.transactions.overlay_own_writes(sql)
     try:
-        with connections.snapshots.one_moment():
-            whole = Composed(((sql, 0),))
+        with connections.snapshots.consistent_snapshot():
+            whole = ComposedSql(((sql, 0),))
             return run_whole(
                 connections,
                 connections.gateway,
@@ -245,11 +245,11 @@ def _routes_of_rows(
     if planned is None:
         return []
     with numbered_from(statement.text):
-        _judged_target(gateway, connections, planned, parameters)
+        _validated_target(gateway, connections, planned, parameters)
     return list(planned.routes)
 
 
-def _judged_target(
+def _validated_target(
     gateway: Gateway, connections: SessionConnections, planned: PlannedChange, parameters: Parameters
 ) -> Target:
     shards = planned.routes[0].shards
@@ -270,13 +270,13 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
     if analysis is None or target is None or target.table is not table:
         reason = "it is computed at the gateway"
         return PlannedChange(table, parts, text, (_whole(table, parts.alias or table.name, reason),), reason)
-    conditions = collect(analysis, Collations(gateway.asking).has)
+    conditions = collect(analysis, Collations(gateway.internal_connection).has)
     across = _why_not_alone(gateway, analysis, target, conditions, parts)
     route = routers(analysis, conditions)[target].route(parameters)
-    if across == _DIFFERS and len(route.shards) < 2 and may_run_on_one_shard(gateway, table, text):
+    if across == _NONDETERMINISTIC and len(route.shards) < 2 and may_run_on_one_shard(gateway, table, text):
         across = None
     pinned = by_unique = moved = None
-    if across in (None, _DIFFERS) and len(analysis.refs) == 1:
+    if across in (None, _NONDETERMINISTIC) and len(analysis.refs) == 1:
         # Key locks suffice only if no other rows are read, since those could change before the locks are held.
         pinned = PinnedRows.of_conditions(table, conditions.comparisons[target])
         by_unique = named_key(table, conditions.comparisons[target])
@@ -295,7 +295,7 @@ def planned_change(gateway: Gateway, statement: Statement, parameters: Parameter
     return PlannedChange(table, parts, text, (route, *read), across, pinned, by_unique, moved)
 
 
-def _assigned(analysis: Analysis, parts: ChangeParts) -> dict[str, Constant | None]:
+def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]:
     """Map each lowercase column that an UPDATE sets to its constant, or to None if the value is not constant."""
     constants = {
         one.this.name.lower(): constant_of(one.expression)
@@ -315,7 +315,7 @@ def _why_not_alone(
     analysis: Analysis,
     target: TableRef,
     conditions: Conditions,
-    parts: ChangeParts,
+    parts: DmlParts,
 ) -> str | None:
     """Return why the shards cannot each run the user's SQL independently, or None if they can."""
     if parts.verb == "MERGE":
@@ -323,27 +323,27 @@ def _why_not_alone(
     if analysis.uses_row_numbers():
         return "it references rowid"
     if gateway.catalog.sequences and (
-        draws(analysis.text)
-        or ("DEFAULT" in analysis.text.upper() and drawing_defaults(gateway, target.table, ()))
+        may_advance_sequence(analysis.text)
+        or ("DEFAULT" in analysis.text.upper() and sequence_defaults(gateway, target.table, ()))
     ):
         return "only the gateway can allocate sequence values"
     if gateway.calls_macro(analysis.text):
         return "it calls a macro, which may read rows of other shards"
     if analysis.others:
         return f"the shards cannot access {', '.join(dict.fromkeys(analysis.others))}"
-    if not all(is_beside(ref.table, target.table) for ref in analysis.refs):
+    if not all(is_stored_with(ref.table, target.table) for ref in analysis.refs):
         return "it reads a table that is stored on other nodes"
     if target.table.is_reference:
         if not all(ref.table.is_reference for ref in analysis.refs):
             return "a write to a reference table cannot read sharded tables locally"
-        return None if may_run_again(gateway, target.table, analysis.text) else _DIFFERS
+        return None if is_replayable_write(gateway, target.table, analysis.text) else _NONDETERMINISTIC
     key = {name.lower() for name in target.table.shard_key}
     if any(column.lower() in key for clause in parts.clauses for column in clause.columns or ()):
         return _MOVES
     if not aligned([ref for ref in analysis.refs if not ref.table.is_reference], conditions):
         return "its rows depend on rows of other shards"
-    if not may_run_again(gateway, target.table, analysis.text):
-        return _DIFFERS
+    if not is_replayable_write(gateway, target.table, analysis.text):
+        return _NONDETERMINISTIC
     return None
 
 
@@ -359,7 +359,7 @@ def _truncate(gateway: Gateway, connections: SessionConnections, statement: Stat
     for text in (
         [statement.text]
         if names is None
-        else [on_one("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
+        else [single_table_statement("TRUNCATE", name) for name in names if gateway.find_placed(name) is None]
     ):
         # These tables are temporary or do not exist.
         connection = duck.execute(connections.gateway, text)

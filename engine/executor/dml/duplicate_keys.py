@@ -22,7 +22,9 @@ def repeated_rows(connection: duck.Connection, rows: str, columns: Sequence[str]
     return int(count)
 
 
-def tell_repeated(connections: SessionConnections, table: Table, columns: Sequence[str], lost: int) -> None:
+def report_duplicates(
+    connections: SessionConnections, table: Table, columns: Sequence[str], lost: int
+) -> None:
     """Warn that `lost` rows were skipped as duplicates of the key `columns`.
 
     Raises DataError (21000) instead if the session wants PostgreSQL's behavior.

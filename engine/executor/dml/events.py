@@ -16,9 +16,9 @@ from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.dml import without_schema
 from ...parser.insert import parse_insert
-from ...parser.sequences import drawing_texts
+from ...parser.sequences import texts_advancing_sequences
 from ...parser.statement import Statement
-from ...parser.table_lists import on_one
+from ...parser.table_lists import single_table_statement
 from ...types import quote_identifier
 from ..context import Context
 
@@ -86,7 +86,7 @@ class Event:
         # The subquery hides the staging table's rowid, which could be mistaken for the target's.
         return f"SELECT {self.returning}\nFROM (SELECT * FROM {rows}) AS {quote_identifier(self.alias)}"
 
-    def judged(self, rows: str) -> str:
+    def validation_sql(self, rows: str) -> str:
         """Return a DELETE on `rows` with which DuckDB rejects expressions that are valid in a query but not in
         RETURNING.
         """
@@ -138,7 +138,7 @@ def has_steps(context: Context, statement: Statement) -> bool:
     may_draw = context.has_own_state or context.gateway.sequences.may_draw(sql)
     if (remote is None and not may_draw) or "returning" not in sql.lower():
         return False
-    if not drawing(context, sql) and (remote is None or remote.can_evaluate(sql)):
+    if not sequence_texts(context, sql) and (remote is None or remote.can_evaluate(sql)):
         return False
     return any(is_returned_here(context, event) for event in events_of(context.gateway, statement))
 
@@ -150,14 +150,14 @@ def is_returned_here(context: Context, event: Event) -> bool:
     """
     participant = participant_of(context.gateway, context.connections, event.table)
     returning = event.returning or ""
-    return bool(drawing(context, returning)) or not participant.can_evaluate(returning)
+    return bool(sequence_texts(context, returning)) or not participant.can_evaluate(returning)
 
 
-def drawing(context: Context, sql: str) -> list[str]:
+def sequence_texts(context: Context, sql: str) -> list[str]:
     """Return the texts that advance a sequence, among `sql` and the permanent and temporary macros that it calls."""
     own = context.connections.transactions.definitions.temporary_texts
     listed = {one.name.lower(): one.sql for one in context.gateway.catalog.definitions if one.kind == "MACRO"}
-    return drawing_texts(sql, listed | own)
+    return texts_advancing_sequences(sql, listed | own)
 
 
 def has_triggers(gateway: Gateway, statement: Statement) -> bool:
@@ -181,7 +181,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
             name,
             tag,
             tuple(one for one in known.get(table.key, ()) if _fires(one, name, columns)),
-            on_one("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
+            single_table_statement("DELETE FROM", (table.schema, table.name)) if tag == "TRUNCATE" else head,
             None if listed is None else without_schema(listed, table.schema, table.name),
             (parts and parts.alias) or table.name,
         )

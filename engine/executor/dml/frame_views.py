@@ -5,12 +5,12 @@ from __future__ import annotations
 from ...parser.names import folded
 from ...storage import duck
 from ..context import Context
-from .temporary import keep_up
+from .temporary import refresh_temporaries
 
 
-def borrow(context: Context, name: str, frame: object) -> None:
+def register_frame(context: Context, name: str, frame: object) -> None:
     """Register a frame as a temporary view. The gateway connection must be idle. Raises errors.Error."""
-    keep_up(context)
+    refresh_temporaries(context)
     context.connections.transactions.check_usable()
     duck.register(context.connections.gateway, name, frame)
     context.borrowed |= {folded(name)}
@@ -18,9 +18,9 @@ def borrow(context: Context, name: str, frame: object) -> None:
     _note_transaction(context)
 
 
-def give_back(context: Context, name: str) -> None:
+def unregister_frame(context: Context, name: str) -> None:
     """Unregister a frame's view. Raises errors.Error."""
-    keep_up(context)
+    refresh_temporaries(context)
     duck.guarded(lambda: context.connections.gateway.unregister(name))
     context.borrowed -= {folded(name)}
     context.temporaries -= {folded(name)}
@@ -29,4 +29,4 @@ def give_back(context: Context, name: str) -> None:
 
 def _note_transaction(context: Context) -> None:
     """Record the open transaction, whose rollback may undo the change to the view."""
-    context.noted_in = context.connections.transactions.explicit
+    context.temporaries_recorded_in = context.connections.transactions.explicit

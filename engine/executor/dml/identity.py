@@ -55,7 +55,7 @@ class Identity:
 def identity_of(gateway: Gateway, table: Table, insertable: Sequence[Column]) -> Identity:
     """Return the row identity of a table. `insertable` has its columns except the generated ones."""
     keys = [key.columns for key in keys_on_shards(gateway, table) if key.kind is KeyKind.PRIMARY]
-    collated = Collations(gateway.asking).has(table)
+    collated = Collations(gateway.internal_connection).has(table)
     key = set(keys[0]) if keys else set()
     columns = tuple(column for column in insertable if column.name in key)
     if columns and all(equal_is_same(column.type, is_collated=collated) for column in columns):

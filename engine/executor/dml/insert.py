@@ -19,8 +19,8 @@ from sqlglot import exp
 
 from ...catalog.model import Table
 from ...errors import invariant
-from ...gateway.columns import drawing_defaults, insertable_columns
-from ...gateway.composed import Composed, at_position, check, execute, numbered_from
+from ...gateway.columns import insertable_columns, sequence_defaults
+from ...gateway.composed import ComposedSql, at_position, check, execute, numbered_from
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import combined
@@ -32,14 +32,14 @@ from ...lazy import regex
 from ...parser.fingerprint import number_parameters
 from ...parser.insert import InsertParts, parse_conflict, parse_insert
 from ...parser.parameters import check_parameters
-from ...parser.sequences import draws
+from ...parser.sequences import may_advance_sequence
 from ...parser.statement import Statement
 from ...planner.analysis import Analysis, analyse
 from ...planner.comparison import Constant, constant_of
 from ...sharding import SpreadStrategy
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Column, Parameters, quote_identifier
-from ..queries.memory import room_for
+from ..queries.memory import single_stream_scans_for
 from .conflict import (
     as_update,
     check_repeated,
@@ -47,27 +47,27 @@ from .conflict import (
     conflict_columns,
     moving_conflict,
     named_replacement,
+    returning_match_columns,
     run_conflict,
-    told_by,
     unique_columns,
 )
-from .duplicate_keys import tell_repeated
-from .given_rows import STAGING, cast_query, given_columns, staging, with_names
+from .duplicate_keys import report_duplicates
+from .input_rows import STAGING, cast_query, given_columns, staging, with_names
 from .job import Load
-from .keys.conflicts import keep_first, kept_conflict, without_conflicts
+from .keys.conflicts import arbiter_keys, keep_first, without_conflicts
 from .load import load
 from .pinned_keys import PinnedRows
 from .policy_checks import policy_checks
-from .replayability import may_run_on_one_shard, unsteady_defaults
-from .round_robin import MOST_ROWS, DealtRows, Turns
+from .replayability import may_run_on_one_shard, volatile_defaults
+from .round_robin import MOST_ROWS, RoundRobin, RoundRobinRows
 from .write_target import WriteTarget
 
 if TYPE_CHECKING:
     from ...gateway.participants.batches import LocalBatch
 
-_ONLY_HANDED = regex(rf'(?s)SELECT (.*) FROM "{HANDED_IN}"')
+_ONLY_HANDED = regex(rf'(?s)SELECT (.*) FROM "{INPUT_ROWS}"')
 _LISTED_COLUMNS = regex(
-    rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{HANDED_IN}"\)?"""
+    rf"""(?is)(?:SELECT \* FROM \()?SELECT (?:'[^']*'|(?!columns\b|unnest\b)[^*'])* FROM "{INPUT_ROWS}"\)?"""
 )
 
 
@@ -98,9 +98,9 @@ def _insert(
     table = gateway.find_placed(parts.name) if parts is not None else None
     if parts is None or table is None:
         # The target is not a catalog table: it is temporary, or DuckDB raises the error.
-        connections.transactions.show_own(sql)
-        with connections.snapshots.one_moment():
-            whole, returning = Composed(((sql, 0),)), parts is not None and parts.returning
+        connections.transactions.overlay_own_writes(sql)
+        with connections.snapshots.consistent_snapshot():
+            whole, returning = ComposedSql(((sql, 0),)), parts is not None and parts.returning
             return run_whole(
                 connections, connections.gateway, whole, parameters, "INSERT 0", returning=returning
             )
@@ -136,7 +136,7 @@ def _load(
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     is_staged = connections.transactions.keys.on_staged is not None
     is_batch = locked is not None and locked.is_batch
-    connections.transactions.show_own(f"{parts.prefix} {parts.body}")
+    connections.transactions.overlay_own_writes(f"{parts.prefix} {parts.body}")
     columns = insertable_columns(gateway, table)
     # A producer repeats one text. Unless stars take its columns from elsewhere, one check of it is enough.
     checked, is_repeatable = gateway.shared(_CheckedLoads), is_batch and _has_fixed_columns(parts)
@@ -149,31 +149,33 @@ def _load(
             # DuckDB checks names, types and the number of columns before a row moves.
             check(connection, target, parameters)
             parts = with_names(connection, parts, parameters)
-        kept, policies = kept_conflict(gateway, table, parts), policy_checks(gateway, connections, table)
-        if (kept or policies) and parts.verb == "INSERT OR REPLACE INTO":
-            parts = as_update(parts, columns, kept[0].columns if kept else unique_columns(gateway, table))
-        is_needed = bool(kept or policies) and parts.resolves and not parts.ignores
+        enforced, policies = arbiter_keys(gateway, table, parts), policy_checks(gateway, connections, table)
+        if (enforced or policies) and parts.verb == "INSERT OR REPLACE INTO":
+            parts = as_update(
+                parts, columns, enforced[0].columns if enforced else unique_columns(gateway, table)
+            )
+        is_needed = bool(enforced or policies) and parts.resolves and not parts.ignores
         is_needed = is_needed or is_staged or not participant.can_evaluate(parts.on_conflict)
         conflict = computed_conflict(gateway, table, parts, is_needed=is_needed)
-        invariant(not (is_batch and (kept or conflict)), "the shards resolve the conflicts of a batch")
+        invariant(not (is_batch and (enforced or conflict)), "the shards resolve the conflicts of a batch")
         rows = f"temp.{STAGING}"
-        is_staged = parts.is_values or must_differ or conflict is not None or bool(kept or policies)
+        is_staged = parts.is_values or must_differ or conflict is not None or bool(enforced or policies)
         if is_staged:
             execute(connection, target, parameters)
         if policies is not None:
             policies.check_inserted(rows)
-        if kept and parts.ignores:
-            parts = without_conflicts(connections, participant, kept, parts, rows)
-        elif kept:
-            key = kept[0].columns if all(kept[0].columns) else kept[0].parts
-            tell_repeated(connections, table, key, keep_first(connection, kept, rows))
+        if enforced and parts.ignores:
+            parts = without_conflicts(connections, participant, enforced, parts, rows)
+        elif enforced:
+            key = enforced[0].columns if all(enforced[0].columns) else enforced[0].parts
+            report_duplicates(connections, table, key, keep_first(connection, enforced, rows))
         elif must_differ or (conflict is not None and parts.updates_several):
             check_repeated(connections, gateway, table, parts, rows)
         if conflict is not None:
             return run_conflict(
-                gateway, connections, table, columns, parts, conflict, rows, parameters, *kept
+                gateway, connections, table, columns, parts, conflict, rows, parameters, *enforced
             )
-        unsteady = unsteady_defaults(gateway, columns)
+        unsteady = volatile_defaults(gateway, columns)
         parts = named_replacement(gateway, table, parts, unsteady)
         given = given_columns(table, columns, parts, unsteady)
         if is_staged:
@@ -237,25 +239,25 @@ def values_shard(
     if not (parts.is_values and may_run_on_one_shard(gateway, table, sql)):
         return None
     if table.is_reference:
-        if mixes_up(parts, parts.listed_rows) or _runs_alone(gateway, table, parts, sql) is None:
+        if reorders_returning(parts, parts.listed_rows) or _runs_alone(gateway, table, parts, sql) is None:
             return None
         return table.placements[0]
     pinned = pinned_values(gateway, table, parts, sql)
-    if not isinstance(pinned, PinnedRows) or mixes_up(parts, pinned.count):
+    if not isinstance(pinned, PinnedRows) or reorders_returning(parts, pinned.count):
         return None
     shards = pinned.shards(parameters)
     # A row without a shard takes the bulk path, whose error identifies the row.
     return next(iter(shards)) if shards is not None and len(shards) == 1 else None
 
 
-def mixes_up(parts: InsertParts, count: int) -> bool:
+def reorders_returning(parts: InsertParts, count: int) -> bool:
     """Return whether DuckDB's RETURNING may reorder a VALUES list of `count` rows."""
     return parts.returning and parts.resolves and count > 1
 
 
 def pinned_values(
     gateway: Gateway, table: Table, parts: InsertParts, sql: str
-) -> PinnedRows | DealtRows | None:
+) -> PinnedRows | RoundRobinRows | None:
     """Return the keys of a VALUES list that shards can run as the user's SQL, or None if they are uncertain."""
     if table.is_reference:
         return None
@@ -266,7 +268,7 @@ def pinned_values(
     if isinstance(table.strategy, SpreadStrategy):
         count = len(values.expressions)
         runs_again = count <= MOST_ROWS and may_run_on_one_shard(gateway, table, sql)
-        return DealtRows(table, gateway.shared(Turns), count) if runs_again else None
+        return RoundRobinRows(table, gateway.shared(RoundRobin), count) if runs_again else None
     names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
     return keys_of_values(table, names, values)
 
@@ -292,14 +294,16 @@ def _runs_alone(gateway: Gateway, table: Table, parts: InsertParts, sql: str) ->
     """Return the analysis of an INSERT … VALUES if a shard that owns all its rows can run it alone, else None."""
     if not parts.is_values or gateway.calls_macro(sql) or moving_conflict(table, parts) is not None:
         return None
-    if kept_conflict(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
+    if arbiter_keys(gateway, table, parts) or (parts.resolves and listed_values(parts) is None):
         return None
     analysis = analyse(sql, gateway.placed)
     if analysis is None or len(analysis.refs) != 1 or analysis.others:
         return None
     if gateway.catalog.sequences:
         names = parts.columns or tuple(one.column.name for one in insertable_columns(gateway, table))
-        if draws(sql) or drawing_defaults(gateway, table, () if "DEFAULT" in sql.upper() else names):
+        if may_advance_sequence(sql) or sequence_defaults(
+            gateway, table, () if "DEFAULT" in sql.upper() else names
+        ):
             return None
     return analysis
 
@@ -325,7 +329,7 @@ def _job(
         target_alias=alias,
         tail=parts.tail,
         returning=parts.returning,
-        told_by=told_by(gateway, table, parts, names),
+        identified_by=returning_match_columns(gateway, table, parts, names),
         unique=unique,
         has_condition=bool(unique) and conflict is not None and conflict.condition is not None,
     )
@@ -342,10 +346,10 @@ def load_all(
         job = replace(job, dealt=participant.turn(job.table))
     if gateway.catalog.sequences:
         job = _with_drawn_defaults(gateway, job)
-    with room_for(gateway, connections, job.query, job.parameters):
+    with single_stream_scans_for(gateway, connections, job.query, job.parameters):
         loaded = load(connections, participant, job, _local_batch(gateway, connections, job))
     if loaded.lost:
-        tell_repeated(connections, job.table, job.unique, loaded.lost)
+        report_duplicates(connections, job.table, job.unique, loaded.lost)
     return Result(loaded.columns, f"INSERT 0 {loaded.count}", rows=loaded.returned, rowcount=loaded.count)
 
 
@@ -360,7 +364,7 @@ def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -
 
 def _with_drawn_defaults(gateway: Gateway, job: Load) -> Load:
     """Extend a job's query with the sequence defaults, which the shards cannot evaluate."""
-    drawn = drawing_defaults(gateway, job.table, job.columns)
+    drawn = sequence_defaults(gateway, job.table, job.columns)
     if not drawn:
         return job
     values = ", ".join(

@@ -16,7 +16,7 @@ from ...gateway.columns import insertable_columns
 from ...lazy import dataclass
 from ...parser.insert import InsertParts
 from ...parser.names import folded
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Column, quote_identifier
 from ..context import Context
 
@@ -67,7 +67,7 @@ def target_of(context: Context, parts: InsertParts) -> InsertTarget | None:
 
 def from_arrow(head: str, values: str = "*") -> str:
     """Return the INSERT that loads the Arrow rows which are passed with it."""
-    return f"{head} SELECT {values} FROM {quote_identifier(HANDED_IN)}"
+    return f"{head} SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
 
 
 def as_lists(head: str, rows: Sequence[Sequence[Any]], size: int) -> Iterator[tuple[str, list[Any]]]:

@@ -31,7 +31,7 @@ class Load:
 
     - `verb` is `INSERT INTO`, `INSERT OR REPLACE INTO` or similar, and `tail` has the ON CONFLICT and RETURNING
       clauses.
-    - `told_by` has the columns that identify RETURNING rows if a shard reorders them (`returning_order.py`).
+    - `identified_by` has the columns that identify RETURNING rows if a shard reorders them (`returning_order.py`).
     - `unique` has the key columns of an upsert. Of several rows with the same key, the first wins.
     - `has_condition` says that the upsert's WHERE may skip other rows too.
     - `dealt` is the row offset for round robin, so that a small load continues where the last one ended.
@@ -47,7 +47,7 @@ class Load:
     target_alias: str = ""
     tail: str = ""
     returning: bool = False
-    told_by: tuple[str, ...] = ()
+    identified_by: tuple[str, ...] = ()
     unique: tuple[str, ...] = ()
     has_condition: bool = False
     dealt: int = 0
@@ -77,7 +77,9 @@ class Load:
             ending = order_by(terms) if terms else conflict
             return f"{self.verb} {target} ({names}) SELECT * FROM {rows} {ending}".rstrip()
 
-        returning = self.tail[len(conflict) :] + (f", {hash_of(self.told_by)}" if self.told_by else "")
+        returning = self.tail[len(conflict) :] + (
+            f", {hash_of(self.identified_by)}" if self.identified_by else ""
+        )
         return Write(self.table, sql, columns, self.parameters, returning, self.keeps_first)
 
     def in_lock_order(self, shards: Iterable[int]) -> list[int]:

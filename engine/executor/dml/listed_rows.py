@@ -9,11 +9,11 @@ from collections.abc import Callable
 from functools import partial
 
 from ...gateway.results.result import Result
-from ...parser.value_rows import LONG, Listed, insert_head
+from ...parser.value_rows import LONG, ValuesList, insert_head
 from ..context import Context
 from ..privileges.permission import may_have_policies
 from .insert_batches import target_of
-from .uploaded_rows import handed_in
+from .uploaded_rows import with_uploaded_rows
 
 SHORTEST_TEXT = LONG
 _BATCH_ROWS = 16_384
@@ -30,7 +30,7 @@ def run_listed(
     if (found := insert_head(sql)) is None or (target := target_of(context, found[1])) is None:
         return None
     head, given = found[0], target.columns
-    listed = Listed(sql, len(head), tuple(column.type for column in given))
+    listed = ValuesList(sql, len(head), tuple(column.type for column in given))
     if not listed.is_certain():
         return None
     check(f"{head}({', '.join(['NULL'] * len(given))})")
@@ -40,9 +40,9 @@ def run_listed(
         return result
     text = target.from_texts(_text(f"c{at}", listed, column.type) for at, column in enumerate(given))
     rows = target.text_rows(zip(*some, strict=True) for some in listed.rows(_BATCH_ROWS))
-    return handed_in(context, rows, partial(run, text))
+    return with_uploaded_rows(context, rows, partial(run, text))
 
 
-def _text(name: str, listed: Listed, type_: str) -> str:
+def _text(name: str, listed: ValuesList, type_: str) -> str:
     """Return the SQL that reads a column of literal texts, unescaping quotes if needed."""
     return f"replace({name}, '''''', '''')" if listed.has_quotes and type_ == "VARCHAR" else name

@@ -20,7 +20,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, TypeAlias
 
 from ... import interruption
-from ...catalog.grouped import ByGroup
+from ...catalog.distributed import ByGroup
 from ...errors import DataError, NoShardError
 from ...gateway.connections import SessionConnections
 from ...gateway.participants.interface import Loader, Participant
@@ -30,14 +30,14 @@ from ...parser.parameters import parameters_in
 from ...sharding import HashStrategy, SpreadStrategy
 from ...sharding.arrow_keys import hashed_in_arrow, shard_numbers
 from ...storage import duck
-from ...storage.arriving import arriving
-from ...storage.rows import CHUNK_BYTES, HANDED_IN, ROWS_NAME, coalesced
+from ...storage.input_stream import registered_stream
+from ...storage.rows import CHUNK_BYTES, INPUT_ROWS, ROWS_NAME, coalesced
 from ...threads import start_thread
 from ...types import quote_identifier
 from ..queries.memory import limit_bytes
 from .duplicate_keys import repeated_rows
 from .job import SHARD, Load, Loaded, no_shard
-from .scatter import Piece, deal, scatter
+from .scatter import Piece, scatter, scatter_round_robin
 from .staged_load import load_staged, must_be_staged
 
 if TYPE_CHECKING:
@@ -184,12 +184,12 @@ def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None
 
     With a placement, each piece has the rows of one shard inside a group, so the group need not copy them again.
     """
-    strategy, dealt = job.table.strategy, job.dealt
+    strategy, offset = job.table.strategy, job.dealt
     for batch in numbered:
         rows = batch.select(range(batch.num_columns - 1))
         if isinstance(strategy, SpreadStrategy):
-            yield from _gathered(deal(rows, dealt, strategy.shard_count))
-            dealt += rows.num_rows
+            yield from _gathered(scatter_round_robin(rows, offset, strategy.shard_count))
+            offset += rows.num_rows
             continue
         if batch.column(-1).null_count:
             raise _no_shard(job, rows, batch.column(-1))
@@ -223,7 +223,7 @@ def _numbered(
     if (
         handed is not None
         and handed.is_from_coordinator
-        and HANDED_IN in job.query
+        and INPUT_ROWS in job.query
         and are_placed(handed.schema, job.table, job.columns)
     ):
         for batch in handed.take():
@@ -251,7 +251,7 @@ def _numbered(
     batches = duck.arrow_stream(
         connections.gateway, sql, parameters, min(READ_ROWS, BATCH_ROWS), plain_texts=True, is_plain=is_plain
     )
-    with connections.snapshots.one_moment() if job.reads_tables else nullcontext(), closing(batches):
+    with connections.snapshots.consistent_snapshot() if job.reads_tables else nullcontext(), closing(batches):
         for batch in coalesced(batches, BATCH_ROWS, most_bytes):
             yield _placed(job, batch)
 
@@ -366,7 +366,7 @@ class _Lane:
         lost = self._given - self.count if self._job.unique else 0
         if not (lost and self._job.has_condition):
             return lost
-        with arriving(connection, ROWS_NAME, self._keys[0].schema, self._keys):
+        with registered_stream(connection, ROWS_NAME, self._keys[0].schema, self._keys):
             return repeated_rows(connection, ROWS_NAME, self._job.unique)
 
     def write_all(self, pieces: Sequence[pa.RecordBatch]) -> None:
@@ -384,7 +384,7 @@ class _Lane:
     def _write(self, schema: pa.Schema) -> None:
         try:
             with work(CHANGE, self._job.table.placements[self._shard]) as done:
-                self._load(schema, _arriving(self._queue, self._failed, done), done)
+                self._load(schema, _queued_batches(self._queue, self._failed, done), done)
         except _AbandonedError as error:
             error.__traceback__ = error.__context__ = None
         except BaseException as error:  # Raised again by `load`, in the thread that waits for this one.
@@ -403,7 +403,7 @@ def _with_keys_kept(
         yield batch
 
 
-def _arriving(
+def _queued_batches(
     batches: queue.Queue[pa.RecordBatch | None], failed: threading.Event, done: Work
 ) -> Iterator[pa.RecordBatch]:
     """Yield a lane's batches, and record the waiting time in `done`.

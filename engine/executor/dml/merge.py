@@ -15,12 +15,12 @@ from functools import partial
 
 from ...catalog.model import Table
 from ...errors import IntegrityError, invariant
-from ...gateway.composed import Composed, execute
+from ...gateway.composed import ComposedSql, execute
 from ...gateway.connections import SessionConnections
 from ...gateway.gateway import Gateway
 from ...gateway.participants.interface import ROW
 from ...gateway.results.result import Result, columns_of
-from ...parser.dml import Action, Clause, Match, Star, parse_change, relation_name
+from ...parser.dml import Action, Clause, Match, Star, parse_dml, relation_name
 from ...parser.reader import Piece
 from ...storage import duck
 from ...types import Parameters, quote_identifier
@@ -29,7 +29,7 @@ from .computed_rows import (
     Assigned,
     Computed,
     Target,
-    carry,
+    apply_staged,
     old_values,
     row_columns,
     stage_rows,
@@ -39,7 +39,7 @@ from .computed_rows import (
 )
 from .name_capture import with_one_side
 from .staged_change import STEP, staging_table
-from .volatility import calls_unsteady_function
+from .volatility import calls_volatile_function
 
 _SOURCE = '"duckraft source"'
 _MESSAGE = '"duckraft message"'
@@ -53,7 +53,7 @@ def run_merge(
     parameters: Parameters,
 ) -> Result:
     """Run a MERGE with numbered parameters on a catalog table. Raises errors.Error."""
-    parts = parse_change(text)
+    parts = parse_dml(text)
     if parts is None:
         invariant(False, "this MERGE is one of the known forms")
         raise AssertionError
@@ -89,7 +89,9 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
             piece
             for one in changing
             for value in one.values
-            for piece in value_column(target, one.step.number, value, step if _is_steady(target) else ())
+            for piece in value_column(
+                target, one.step.number, value, step if _is_deterministic(target) else ()
+            )
         ),
         *old_values(target, changing),
         *_joined(connections, target, parameters),
@@ -97,13 +99,13 @@ def merge(connections: SessionConnections, target: Target, parameters: Parameter
     with staging_table(connections.gateway) as stage:
         stage_rows(connections, target, changing, rows, stage, parameters)
         _raise_errors(connections, target, stage)
-        return carry(connections, target, changing, stage, parameters)
+        return apply_staged(connections, target, changing, stage, parameters)
 
 
-def _is_steady(target: Target) -> bool:
+def _is_deterministic(target: Target) -> bool:
     """Return whether the clause conditions are deterministic, so that the step can be recomputed for each value."""
     conditions = [clause.condition for clause in target.parts.clauses if clause.condition is not None]
-    return not any(calls_unsteady_function(condition.text) for condition in conditions)
+    return not any(calls_volatile_function(condition.text) for condition in conditions)
 
 
 def _joined(connections: SessionConnections, target: Target, parameters: Parameters) -> list[Piece]:
@@ -119,14 +121,14 @@ def _joined(connections: SessionConnections, target: Target, parameters: Paramet
     rows = target.rows_sql()
     pieces = [
         Piece(f" FROM ({rows}) AS {quote_identifier(target.alias)} {side} JOIN (", None),
-        _given(parts.source),
+        _required(parts.source),
         Piece(
             f"\nCROSS JOIN (SELECT true AS {_SOURCE}{_source_row(connections, target, parameters)}))", None
         ),
     ]
     if parts.using is not None:
         return [*pieces, Piece(" USING ", None), parts.using]
-    return [*pieces, Piece(" ON (", None), *target.own(_given(parts.condition)), Piece("\n)", None)]
+    return [*pieces, Piece(" ON (", None), *target.own(_required(parts.condition)), Piece("\n)", None)]
 
 
 def _step(target: Target) -> list[Piece]:
@@ -179,16 +181,16 @@ def _of_source(
 ) -> tuple[tuple[str, ...], tuple[Piece, ...]]:
     """Return the names of the source's columns, and an expression for each."""
     names = _source_columns(connections, target, parameters)
-    name = relation_name(_given(target.parts.source).text) or SOURCE_ROW
+    name = relation_name(_required(target.parts.source).text) or SOURCE_ROW
     return names, tuple(Piece(f"{quote_identifier(name)}.{quote_identifier(one)}", None) for one in names)
 
 
 def _source_columns(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[str, ...]:
-    source = _given(target.parts.source)
+    source = _required(target.parts.source)
     pieces = (target.parts.prefix, Piece("SELECT * FROM ", None), source, Piece("\nLIMIT 0", None))
-    composed = Composed(tuple((piece.text, piece.offset) for piece in pieces))
+    composed = ComposedSql(tuple((piece.text, piece.offset) for piece in pieces))
     return tuple(column.name for column in columns_of(execute(connections.gateway, composed, parameters)))
 
 
@@ -196,7 +198,7 @@ def _source_row(connections: SessionConnections, target: Target, parameters: Par
     """Return an extra struct column for a source that is a join, if its columns are used unqualified."""
     row = quote_identifier(SOURCE_ROW)
     takes_all = any(clause.star is not None for clause in target.parts.clauses)
-    is_join = relation_name(_given(target.parts.source).text) is None
+    is_join = relation_name(_required(target.parts.source).text) is None
     if not is_join or not (takes_all or f"{row}." in target.qualifiers.values()):
         return ""
     names = _source_columns(connections, target, parameters)
@@ -241,7 +243,7 @@ def _raise_errors(connections: SessionConnections, target: Target, stage: str) -
         raise IntegrityError(f"{text}: {message}" if message else text, sqlstate="23000")
 
 
-def _given(piece: Piece | None) -> Piece:
+def _required(piece: Piece | None) -> Piece:
     """Return a part that every MERGE has, asserting that it is present."""
     if piece is None:
         invariant(False, "a MERGE has a source, and a condition or columns")

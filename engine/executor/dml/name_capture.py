@@ -11,14 +11,14 @@ from dataclasses import replace
 from functools import partial
 from itertools import pairwise
 
-from ...parser.dml import ChangeParts, Clause, Match, relation_name, takes_all_columns
+from ...parser.dml import Clause, DmlParts, Match, relation_name, takes_all_columns
 from ...parser.lexer import significant
 from ...parser.reader import Piece
 from ...types import quote_identifier
-from .volatility import calls_unsteady_function
+from .volatility import calls_volatile_function
 
 
-def with_whole_rows(parts: ChangeParts, alias: str, columns: Sequence[str]) -> ChangeParts:
+def with_whole_rows(parts: DmlParts, alias: str, columns: Sequence[str]) -> DmlParts:
     """Rewrite a write so that `t` as a value, `t.*` and `COLUMNS(…)` cover only the target's own columns.
 
     This is not possible in a join condition, or for `COLUMNS` if there is a source, whose columns it would include.
@@ -39,8 +39,8 @@ def with_whole_rows(parts: ChangeParts, alias: str, columns: Sequence[str]) -> C
 
 
 def with_one_side(
-    parts: ChangeParts, alias: str, columns: Sequence[str], of_source: Callable[[], Sequence[str]]
-) -> ChangeParts:
+    parts: DmlParts, alias: str, columns: Sequence[str], of_source: Callable[[], Sequence[str]]
+) -> DmlParts:
     """Rewrite a MERGE so that subqueries in NOT MATCHED clauses bind to the side that exists.
 
     `of_source` returns the source's column names.
@@ -81,7 +81,7 @@ def _over(piece: Piece, relation: str, columns: Sequence[str], *, is_condition: 
 
     A volatile expression is left alone, because DuckDB runs a subquery only once for identical rows.
     """
-    if calls_unsteady_function(piece.text):
+    if calls_volatile_function(piece.text):
         return piece
     name = quote_identifier(relation)
     row = f"(SELECT {', '.join(f'{name}.{quote_identifier(column)}' for column in columns)}) AS {name}"

@@ -20,7 +20,7 @@ from ...errors import NoShardError
 from ...gateway.connections.locked_rows import Key, PinnedKey, lock_order
 from ...lazy import dataclass
 from ...planner.comparison import Comparison, Constant, Operator, is_comparable
-from ...sharding import CANNOT_TELL
+from ...sharding import UNDECIDED
 from ...sharding.key_types import KeyType
 from ...sharding.keys import types_of
 from ...types import Parameters
@@ -47,8 +47,8 @@ class Choice:
                 if self.takes_null:
                     found.append(None)
                 continue
-            value = value if value is CANNOT_TELL else key_type.coerce(value)
-            if value is CANNOT_TELL:
+            value = value if value is UNDECIDED else key_type.coerce(value)
+            if value is UNDECIDED:
                 return None
             found.append(value)
         return found

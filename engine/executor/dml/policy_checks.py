@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from ...catalog.model import Table
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.columns import described_columns, stand_in
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.connections import SessionConnections
 from ...gateway.connections.row_guard import Check, RowGuard
 from ...gateway.gateway import Gateway
@@ -121,7 +121,7 @@ class PolicyChecks:
 
     def _rows(self, query: str) -> Sequence[Row]:
         participant = participant_of(self.gateway, self.connections, self.table)
-        with participant.reading(Composed(((query, None),)), None, query) as source:
+        with participant.reading(ComposedSql(((query, None),)), None, query) as source:
             return duck.rows(self.connections.gateway, source.sql)
 
     def _violation(self, policy: str, *, is_old: bool) -> ProgrammingError:

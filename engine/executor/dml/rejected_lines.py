@@ -12,7 +12,7 @@ from ...storage import duck
 
 _LINES = "duckraft_rejected_lines"
 _FILES = "duckraft_rejected_files"
-_KEPT = {"store_rejects": "true", "rejects_table": f"'{_LINES}'", "rejects_scan": f"'{_FILES}'"}
+_REJECT_OPTIONS = {"store_rejects": "true", "rejects_table": f"'{_LINES}'", "rejects_scan": f"'{_FILES}'"}
 _TRUE = frozenset({"true", "t", "1", "on", "yes"})
 _FALSE = frozenset({"false", "f", "0", "off", "no"})
 
@@ -29,16 +29,16 @@ def with_rejects(kind: str, options: Mapping[str, str]) -> dict[str, str]:
     """Add the options that make DuckDB store skipped CSV lines, unless the user already stores them."""
     leaves_out = options.get("ignore_errors", "").strip("'").lower() in _TRUE
     is_kept = any(name == "store_rejects" or name.startswith("rejects_") for name in options)
-    return {**options, **_KEPT} if kind == "csv" and leaves_out and not is_kept else dict(options)
+    return {**options, **_REJECT_OPTIONS} if kind == "csv" and leaves_out and not is_kept else dict(options)
 
 
 @contextmanager
-def telling_rejects(
+def report_rejects(
     connections: SessionConnections, table: Table, options: Mapping[str, str]
 ) -> Iterator[None]:
     """Warn how many lines were skipped by a block that reads a file with options from `with_rejects`."""
     connection = connections.gateway
-    if options.get("rejects_table") != _KEPT["rejects_table"]:
+    if options.get("rejects_table") != _REJECT_OPTIONS["rejects_table"]:
         yield
         return
     try:

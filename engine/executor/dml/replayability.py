@@ -1,7 +1,7 @@
 """This module decides whether the WAL may store a write as the user's SQL, given the catalog and column defaults.
 
-`parser/determinism.py` analyzes the SQL, and `gateway/participants/instants.py` fixes the values of `now()` and similar
-functions.
+`parser/determinism.py` analyzes the SQL, and `gateway/participants/time_literals.py` fixes the values of `now()` and
+similar functions.
 """
 
 from __future__ import annotations
@@ -16,21 +16,21 @@ from ...parser.insert import parse_insert
 from ...parser.mentions import keywords
 
 
-def own_names(gateway: Gateway) -> frozenset[str]:
+def user_defined_names(gateway: Gateway) -> frozenset[str]:
     """Return the folded names of user-defined macros and types, whose meaning may differ at replay."""
     kinds = ("MACRO", "TYPE")
     return frozenset(known.name.lower() for known in gateway.catalog.definitions if known.kind in kinds)
 
 
-def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
+def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:
     """Return whether a write always has the same effect on the same rows, once `now()` is replaced by its value."""
-    steady, own = without_instants(text), own_names(gateway)
+    steady, own = without_instants(text), user_defined_names(gateway)
     if not is_replayable(steady, own=own):
         return False
     words = keywords(text)
     uses_defaults = "INSERT" in words or "DEFAULT" in words
     unsteady = (
-        unsteady_defaults(gateway, insertable_columns(gateway, table)) if uses_defaults else frozenset()
+        volatile_defaults(gateway, insertable_columns(gateway, table)) if uses_defaults else frozenset()
     )
     parts = parse_insert(text) if unsteady and "DEFAULT" not in words else None
     if parts is None or not parts.is_values or parts.by_name or parts.resolves:
@@ -39,13 +39,13 @@ def may_run_again(gateway: Gateway, table: Table, text: str) -> bool:
 
 
 def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:
-    """Apply `may_run_again` to SQL for a single shard. A replication group decides for itself what it logs."""
-    return (table.is_distributed and not table.is_reference) or may_run_again(gateway, table, text)
+    """Apply `is_replayable_write` to SQL for a single shard. A replication group decides for itself what it logs."""
+    return (table.is_distributed and not table.is_reference) or is_replayable_write(gateway, table, text)
 
 
-def unsteady_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozenset[str]:
+def volatile_defaults(gateway: Gateway, columns: Iterable[Insertable]) -> frozenset[str]:
     """Return the names of the columns whose defaults are not deterministic."""
-    own = own_names(gateway)
+    own = user_defined_names(gateway)
     return frozenset(
         one.column.name
         for one in columns

@@ -15,7 +15,7 @@ from ...gateway.results.query_start import WantsArrow
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import ARROW_BATCH_ROWS
 from ...parser.lexer import Kind, significant
-from ...storage.returning import INEXACT, Kept, as_arrow
+from ...storage.returning import INEXACT, ReturnedArrow, as_arrow
 from ...storage.rows import without_views
 from ...types import Column, Row
 
@@ -53,10 +53,10 @@ def wants_exact(wants: WantsArrow | None, sql: str, table: Table | None) -> Want
     return None
 
 
-def exactly(result: Result) -> Result:
+def exact_result(result: Result) -> Result:
     """Return a write's result, assembled as Arrow if its rows are references to Arrow tables."""
     rows = result.fetchall()
-    whole = kept_table(rows, [column.name for column in result.columns])
+    whole = assemble_table(rows, [column.name for column in result.columns])
     if whole is None:
         return Result(result.columns, result.tag, rows=rows, rowcount=result.rowcount)
     from ...gateway.results.arrow import ArrowRows
@@ -65,13 +65,13 @@ def exactly(result: Result) -> Result:
     return Result(result.columns, result.tag, rowcount=result.rowcount, arrow=batches)
 
 
-def kept_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
+def assemble_table(rows: Sequence[Row], names: Sequence[str]) -> pa.Table | None:
     """Assemble row references into one Arrow table with the columns `names`. Return None if there are none."""
-    if not rows or not isinstance(rows[0][0], Kept):
+    if not rows or not isinstance(rows[0][0], ReturnedArrow):
         return None
     import pyarrow as pa
 
-    starts: dict[Kept, int] = {}
+    starts: dict[ReturnedArrow, int] = {}
     count = 0
     for kept in dict.fromkeys(row[0] for row in rows):
         starts[kept] = count

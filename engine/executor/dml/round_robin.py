@@ -25,12 +25,13 @@ MOST_ROWS = 16
 """A longer list is worth distributing across the shards."""
 
 
-class Turns:
-    """`Turns` counts the rows that small inserts have sent to each shard of each table since the database opened."""
+class RoundRobin:
+    """`RoundRobin` counts the rows that small inserts have sent to each shard of each table since the database
+    opened."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
-        self._dealt: dict[tuple[str, str], list[int]] = {}
+        self._counts: dict[tuple[str, str], list[int]] = {}
         self._rows = count()
         self._lock = threading.Lock()
 
@@ -38,23 +39,23 @@ class Turns:
         """Return the database shard for the next `rows` rows, and their lock key."""
         shards = table.strategy.shard_count
         with self._lock:
-            dealt = self._dealt.get(table.key)
-            if dealt is None or len(dealt) != shards:
+            counts = self._counts.get(table.key)
+            if counts is None or len(counts) != shards:
                 # Resume from the table's row count, so that it stays balanced even if it is reopened often.
-                with self._gateway.asking() as connection:
+                with self._gateway.internal_connection() as connection:
                     first = 0 if table.is_distributed else sum(row_counts(connection, table)) % shards
-                dealt = self._dealt[table.key] = [int(shard < first) for shard in range(shards)]
-            shard = dealt.index(min(dealt))
-            dealt[shard] += rows
+                counts = self._counts[table.key] = [int(shard < first) for shard in range(shards)]
+            shard = counts.index(min(counts))
+            counts[shard] += rows
             return table.placements[shard], (next(self._rows),)
 
 
 @dataclass(frozen=True, slots=True)
-class DealtRows:
-    """`DealtRows` routes the `count` rows of a statement, or of each statement of its shape, by round robin."""
+class RoundRobinRows:
+    """`RoundRobinRows` routes the `count` rows of a statement, or of each statement of its shape, by round robin."""
 
     table: Table
-    turns: Turns
+    turns: RoundRobin
     count: int
 
     def keys(

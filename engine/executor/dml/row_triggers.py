@@ -9,10 +9,10 @@ from __future__ import annotations
 from ...catalog.triggers import Trigger
 from ...errors import InternalError
 from ...gateway.gateway import Gateway
-from ...parser.dml import ChangeParts, parse_change
+from ...parser.dml import DmlParts, parse_dml
 from ...parser.insert import InsertParts, parse_insert
 from ...types import quote_identifier
-from .given_rows import typed_rows
+from .input_rows import typed_rows
 
 _ROW = '"duckraft fired"'
 _BODY = '"duckraft body"'
@@ -25,7 +25,7 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
     inserted = parse_insert(body)
     if inserted is not None:
         return _insert(gateway, inserted, f"{rows} AS {row}")
-    deleted = parse_change(body)
+    deleted = parse_dml(body)
     if deleted is None:
         raise InternalError(f"could not parse the body of {trigger}")
     # Select the row as one column, plus those of its columns that a bare name in the body can refer to.
@@ -48,7 +48,7 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
     return f"{parts.prefix}{head} {query}"
 
 
-def _delete(parts: ChangeParts, body: str, rows: str) -> str:
+def _delete(parts: DmlParts, body: str, rows: str) -> str:
     alias = "" if parts.alias is None else f" AS {quote_identifier(parts.alias)}"
     source = "" if parts.source is None else f", {parts.source.text}"
     condition = "" if parts.condition is None else f"\nWHERE {parts.condition.text}"

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...errors import invariant
 from ...lazy import dataclass
-from ...storage.views import is_view
+from ...storage.arrow_views import is_view
 
 if TYPE_CHECKING:
     import numpy as np
@@ -70,10 +70,10 @@ def scatter(batch: pa.RecordBatch, shard_numbers: ShardNumbers, shard_count: int
     return pieces
 
 
-def deal(batch: pa.RecordBatch, dealt: int, shard_count: int) -> list[tuple[int, Piece]]:
+def scatter_round_robin(batch: pa.RecordBatch, offset: int, shard_count: int) -> list[tuple[int, Piece]]:
     """Slice a batch across the shards of a round-robin table, as evenly as if it were distributed row by row.
 
-    `dealt` counts the rows distributed earlier, which determines the first shard.
+    `offset` counts the rows distributed earlier, which determines the first shard.
     """
     share, rest = divmod(batch.num_rows, shard_count)
     pieces: list[tuple[int, Piece]] = []
@@ -81,7 +81,7 @@ def deal(batch: pa.RecordBatch, dealt: int, shard_count: int) -> list[tuple[int,
     for turn in range(shard_count):
         length = share + (1 if turn < rest else 0)
         if length:
-            pieces.append(((dealt + turn) % shard_count, Piece(batch.slice(start, length))))
+            pieces.append(((offset + turn) % shard_count, Piece(batch.slice(start, length))))
         start += length
     return pieces
 

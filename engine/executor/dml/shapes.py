@@ -17,7 +17,7 @@ from ...cache import BoundedCache
 from ...catalog.model import Table
 from ...gateway.columns import insertable_columns
 from ...gateway.connections.locked_rows import PinnedKey
-from ...gateway.constraints.enforced_keys import KeptKeys, TableKeys
+from ...gateway.constraints.enforced_keys import EnforcedKeys, TableKeys
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.classify import StatementKind, begins_as_write
@@ -29,13 +29,13 @@ from ...planner.comparison import Constant
 from ...types import Parameters
 from .dml import planned_change
 from .events import has_triggers
-from .insert import mixes_up, pinned_values
+from .insert import pinned_values, reorders_returning
 from .keys.known_inserts import InsertedKeys
 from .keys.listed_keys import ListedRows
 from .keys.row_changes import change_of
 from .pinned_keys import Choice, PinnedRows
-from .replayability import own_names
-from .round_robin import DealtRows
+from .replayability import user_defined_names
+from .round_robin import RoundRobinRows
 from .targets import WriteTargets
 
 CAPACITY = 1024
@@ -62,7 +62,7 @@ class WriteShape:
     is_replayable: bool
     returning: bool
     updates_several: bool
-    pinned: PinnedRows | DealtRows
+    pinned: PinnedRows | RoundRobinRows
     keys: InsertedKeys | None = None
 
     def known(self, parameters: Parameters, literals: Sequence[str]) -> KnownWrite | None:
@@ -153,7 +153,7 @@ class WriteShapes:
             return None
         if found is None or self._targets.related(found.table) or has_triggers(self._gateway, statement):
             return None
-        breaks = self._gateway.shared(KeptKeys).of(found.table).broken_by(change := change_of(statement))
+        breaks = self._gateway.shared(EnforcedKeys).of(found.table).broken_by(change := change_of(statement))
         if breaks:
             if any(one.is_distributed for one in self._gateway.catalog.linked_with(found.table)):
                 return (
@@ -163,7 +163,7 @@ class WriteShapes:
             if keys is None:
                 return None
             found = replace(found, keys=keys)
-        pinned: PinnedRows | DealtRows | None = found.pinned
+        pinned: PinnedRows | RoundRobinRows | None = found.pinned
         if isinstance(pinned, PinnedRows):
             pinned = with_slots(pinned, markers)
         return None if pinned is None else replace(found, pinned=pinned)
@@ -184,7 +184,7 @@ class WriteShapes:
         if parts is None or table is None:
             return None
         pinned = pinned_values(self._gateway, table, parts, text)
-        if pinned is None or mixes_up(parts, pinned.count):
+        if pinned is None or reorders_returning(parts, pinned.count):
             return None
         return WriteShape(
             table,
@@ -223,7 +223,7 @@ class WriteShapes:
         defaults = [
             one.default for one in insertable_columns(self._gateway, table) if one.default is not None
         ]
-        return is_replayable(without_instants(text), defaults, own_names(self._gateway))
+        return is_replayable(without_instants(text), defaults, user_defined_names(self._gateway))
 
 
 _MARK = "7305119"

@@ -19,7 +19,7 @@ from .. import derived_tables
 from ..context import Context
 from ..used_tables import reach_of
 from .insert import check_listed
-from .returning import exactly, wants_exact
+from .returning import exact_result, wants_exact
 from .shapes import KnownWrite, WriteShapes
 from .write_target import WriteTarget
 
@@ -75,4 +75,4 @@ def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) 
             shards = [table.placements.index(known.shard)]
             results = participant.execute(table, shards, sql, parameters, returning=shape.returning)
     result = combined(shape.tag, results)
-    return result if exact is None else exactly(result)
+    return result if exact is None else exact_result(result)

@@ -92,46 +92,46 @@ def staging_table(connection: duck.Connection) -> Iterator[str]:
         duck.drop_table(connection, name)
 
 
-Way: TypeAlias = tuple[int, int | None, int | None]
+RowRoute: TypeAlias = tuple[int, int | None, int | None]
 """This is a staged row's step, source shard (None if new) and destination shard (None if no shard accepts it)."""
 
 
-def ways_of(connection: duck.Connection, stage: str) -> list[Way]:
+def row_routes(connection: duck.Connection, stage: str) -> list[RowRoute]:
     """Return the distinct (step, source, destination) triples of the staged rows."""
     found = duck.rows(connection, f"SELECT DISTINCT {STEP}, {SHARD}, {PLACE} FROM {stage}")
     return [(step, shard, place) for step, shard, place in found]
 
 
 def apply(
-    connections: SessionConnections, change: StagedChange, ways: Sequence[Way], counted: int = 0
+    connections: SessionConnections, change: StagedChange, routes: Sequence[RowRoute], counted: int = 0
 ) -> Result:
-    """Apply a staged write to the shards. `ways` covers all staged rows. Raises errors.Error.
+    """Apply a staged write to the shards. `routes` covers all staged rows. Raises errors.Error.
 
     `counted` is added to the reported row count.
     """
     moving = {
         (step, shard, place)
-        for step, shard, place in ways
+        for step, shard, place in routes
         if shard is not None and place is not None and shard != place
     }
-    staying = {place for step, shard, place in ways if place is not None and shard in (None, place)}
+    staying = {place for step, shard, place in routes if place is not None and shard in (None, place)}
     leaving = sorted({shard for _, shard, _ in moving})
     arriving = sorted({(place, step) for step, _, place in moving})
     # Even if no row changes, one shard runs the statement to supply the columns of RETURNING.
     involved = sorted(staying.union(leaving, (place for place, _ in arriving)) or {change.first_shard})
-    carrier = _Carrier(connections.gateway, change)
+    applier = _Applier(connections.gateway, change)
     with at_position(None):
         for shard in leaving:
-            carrier.leave(shard)
+            applier.leave(shard)
         for shard in sorted(staying) or involved[:1]:
-            carrier.stay(shard)
+            applier.stay(shard)
         for shard, step in arriving:
-            carrier.arrive(shard, change.steps_by_number[step])
-    return combined(change.verb, [*carrier.results, Result((), "", rowcount=counted)])
+            applier.arrive(shard, change.steps_by_number[step])
+    return combined(change.verb, [*applier.results, Result((), "", rowcount=counted)])
 
 
-class _Carrier:
-    """A `_Carrier` runs a staged write's operations on the shards, and collects their results."""
+class _Applier:
+    """A `_Applier` runs a staged write's operations on the shards, and collects their results."""
 
     def __init__(self, connection: duck.Connection, change: StagedChange) -> None:
         self.results: list[Result] = []

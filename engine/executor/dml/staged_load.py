@@ -38,10 +38,10 @@ _SAFE = re.compile(
 
 def must_be_staged(table: Table) -> bool:
     """Return whether a table has a column whose values Arrow might alter or cannot gather."""
-    return not arrow_moves(table.columns)
+    return not are_arrow_safe(table.columns)
 
 
-def arrow_moves(columns: Iterable[Column]) -> bool:
+def are_arrow_safe(columns: Iterable[Column]) -> bool:
     """Return whether Arrow preserves the values of all these columns, and can gather their rows."""
     return all(_SAFE.fullmatch(column.type) for column in columns)
 
@@ -53,15 +53,15 @@ def load_staged(
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
     strategy = job.table.strategy
-    sql = _dealt_query(job, strategy) if isinstance(strategy, SpreadStrategy) else job.numbered_query()
+    sql = _round_robin_query(job, strategy) if isinstance(strategy, SpreadStrategy) else job.numbered_query()
     try:
         made = f"CREATE OR REPLACE TABLE {stage} AS {sql}"
         # Run the query only once, since it may read a stream that would be empty the second time.
-        with connections.snapshots.one_moment():
+        with connections.snapshots.consistent_snapshot():
             count_given: int = duck.rows(reader, made, parameters_in(sql, job.parameters))[0][0]
         _check_placed(reader, stage, job)
         if batch is not None:
-            batch.note_staged(reader, stage, SHARD)
+            batch.record_staged_keys(reader, stage, SHARD)
             batch.lock(refreshes=True)
         count = 0
         returned: list[tuple[Hashable, Row]] = []
@@ -71,35 +71,35 @@ def load_staged(
         )
         columns = participant.write(write, 0, None).columns if job.returning and not shards else ()
         for shard in shards:
-            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_as_given(job)}"
+            rows = f"SELECT * EXCLUDE ({SHARD}) FROM {stage} WHERE {SHARD} = {shard}{_input_order(job)}"
             with work(CHANGE, job.table.placements[shard]) as done:
                 result = participant.write(write, shard, rows)
                 done.rows = result.rowcount
             count += result.rowcount
             columns, found = result.columns, result.fetchall()
-            returned += without_mark(found) if job.told_by else [(shard, row) for row in found]
+            returned += without_mark(found) if job.identified_by else [(shard, row) for row in found]
         ordered = in_order(_marks(reader, stage, job), returned) if returned else []
         lost = count_given - count if job.unique else 0
         if lost and job.has_condition:
             lost = repeated_rows(reader, stage, job.unique)
-        return Loaded(count, ordered, columns[:-1] if job.told_by else columns, lost)
+        return Loaded(count, ordered, columns[:-1] if job.identified_by else columns, lost)
     finally:
         duck.drop_table(reader, stage)
 
 
 def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]:
     """Return the mark of each input row, for `in_order`."""
-    mark = hash_of(job.told_by) if job.told_by else SHARD
-    return (found for (found,) in duck.rows(reader, f"SELECT {mark} FROM {stage}{_as_given(job)}"))
+    mark = hash_of(job.identified_by) if job.identified_by else SHARD
+    return (found for (found,) in duck.rows(reader, f"SELECT {mark} FROM {stage}{_input_order(job)}"))
 
 
-def _as_given(job: Load) -> str:
+def _input_order(job: Load) -> str:
     """Return an ORDER BY that keeps the input order, since another session may have turned off order preservation."""
-    is_told = job.returning and "rowid" not in (name.lower() for name in job.columns)
-    return " ORDER BY rowid ASC" if is_told else ""
+    is_ordered = job.returning and "rowid" not in (name.lower() for name in job.columns)
+    return " ORDER BY rowid ASC" if is_ordered else ""
 
 
-def _dealt_query(job: Load, strategy: SpreadStrategy) -> str:
+def _round_robin_query(job: Load, strategy: SpreadStrategy) -> str:
     """Return the job's query with round-robin shard numbers."""
     number = f"(system.main.row_number() OVER () - 1 + {job.dealt}) % {strategy.shard_count}"
     return f"SELECT *, CAST({number} AS USMALLINT) AS {SHARD} FROM ({job.query}\n)"

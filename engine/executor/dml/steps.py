@@ -14,19 +14,19 @@ from typing import Protocol
 from ... import interruption
 from ...catalog.model import Table
 from ...errors import Error, NotSupportedError
-from ...gateway.connections.carrying import make_like
+from ...gateway.connections.row_transfer import make_like
 from ...gateway.connections.table_locks import FindUses, Uses
-from ...gateway.connections.transport import arrived, can_be_carried, leaving
+from ...gateway.connections.transport import decoding_list, encoding_list, is_transferable
 from ...gateway.results.result import Result
 from ...gateway.shards.stub_tables import defining_table
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...storage import duck
-from ...storage.arriving import arriving
+from ...storage.input_stream import registered_stream
 from ...storage.returning import WantsExact, as_arrow
 from ...types import Parameters, quote_identifier
 from ..context import Context
-from .returning import kept_table
+from .returning import assemble_table
 
 _ARRIVING = "__duckraft_returned"
 _numbers = itertools.count(1)
@@ -61,7 +61,7 @@ def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
         transactions.lock_tables(uses)
         yield
         return
-    interruption.go_on()
+    interruption.allow_cancel()
     is_serializable = context.default_isolation is Isolation.SERIALIZABLE
     isolation = Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED
     transactions.begin(isolation, read_only=transactions.default_read_only)
@@ -70,7 +70,7 @@ def one_transaction(context: Context, uses: FindUses = Uses) -> Iterator[None]:
         yield
         transactions.check_usable()
     except BaseException:
-        with interruption.undisturbed(), suppress(Error):
+        with interruption.uninterruptible(), suppress(Error):
             transactions.roll_back()
         raise
     transactions.commit()
@@ -91,26 +91,28 @@ def empty_like(context: Context, stack: ExitStack, table: Table) -> str:
     return name
 
 
-def into(
+def capture_into(
     context: Context, rows: str, table: Table, head: str, run: Callable[[str, WantsExact], Result]
 ) -> int:
     """Run a write, copy the rows that it writes or deletes into the table `rows`, and return their count.
 
     `head` is its SQL without RETURNING, and `run` executes it with one added. Raises errors.Error.
     """
-    if not can_be_carried(table.columns, {}):
+    if not is_transferable(table.columns, {}):
         raise NotSupportedError(
             f'cannot pass on the modified rows of "{table.name}" because it has a column type that cannot be '
             "transferred between connections",
             hint="Run the writes as separate statements.",
         )
-    result = run(f"{head}\nRETURNING {leaving(table.columns)}", as_arrow)
-    kept = kept_table(result.fetchall(), [column.name for column in table.columns])
+    result = run(f"{head}\nRETURNING {encoding_list(table.columns)}", as_arrow)
+    kept = assemble_table(result.fetchall(), [column.name for column in table.columns])
     if kept is None:
         return 0
     connection = context.connections.gateway
-    with arriving(connection, _ARRIVING, kept.schema, kept.to_batches()):
-        duck.execute(connection, f"INSERT INTO {rows} SELECT {arrived(table.columns, {})} FROM {_ARRIVING}")
+    with registered_stream(connection, _ARRIVING, kept.schema, kept.to_batches()):
+        duck.execute(
+            connection, f"INSERT INTO {rows} SELECT {decoding_list(table.columns, {})} FROM {_ARRIVING}"
+        )
     return int(kept.num_rows)
 
 

@@ -19,7 +19,7 @@ _MISTAKES = ("42", "3F", "26")
 
 
 @contextmanager
-def as_one(context: Context) -> Iterator[None]:
+def atomic_block(context: Context) -> Iterator[None]:
     """Run the block's statements in the session's transaction, or else in a new one. Raises errors.Error."""
     if context.connections.transactions.explicit is not None:
         yield
@@ -28,14 +28,14 @@ def as_one(context: Context) -> Iterator[None]:
     try:
         yield
     except BaseException:
-        with interruption.undisturbed(), suppress(Error):
+        with interruption.uninterruptible(), suppress(Error):
             context.run("ROLLBACK")
         raise
     context.run("COMMIT")
 
 
 @contextmanager
-def trying(context: Context) -> Iterator[None]:
+def under_savepoint(context: Context) -> Iterator[None]:
     """Run the block under a savepoint if a transaction is open, so a syntax or name error undoes only the block."""
     transaction = context.connections.transactions.explicit
     if transaction is None or transaction.state is not State.ACTIVE:
@@ -46,7 +46,7 @@ def trying(context: Context) -> Iterator[None]:
         yield
     except Error as error:
         if error.sqlstate.startswith(_MISTAKES):
-            with interruption.undisturbed():
+            with interruption.uninterruptible():
                 context.run(f"ROLLBACK TO {_SAVEPOINT}")
                 context.run(f"RELEASE {_SAVEPOINT}")
         raise

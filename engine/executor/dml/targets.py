@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from ...catalog.model import Table
 from ...errors import NotSupportedError
-from ...gateway.constraints.enforced_keys import KeptKeys
+from ...gateway.constraints.enforced_keys import EnforcedKeys
 from ...gateway.gateway import Gateway
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
@@ -23,7 +23,7 @@ from .dml import planned_change, truncated_tables
 from .insert import pinned_values
 from .keys.differences import rows_with
 from .keys.row_changes import change_of
-from .round_robin import DealtRows
+from .round_robin import RoundRobinRows
 from .write_target import WriteTarget
 
 
@@ -34,7 +34,7 @@ class WriteTargets:
         self._gateway = gateway
         self._lock = threading.Lock()
         self._relations: tuple[int, Mapping[tuple[str, str], frozenset[tuple[str, str]]]] = (-1, {})
-        self._kept = gateway.shared(KeptKeys)
+        self._enforced_keys = gateway.shared(EnforcedKeys)
 
     def of(self, statement: Statement, parameters: Parameters) -> tuple[WriteTarget, ...]:
         """Return what a statement can write, its named table first, or nothing if that is not a catalog table.
@@ -51,11 +51,11 @@ class WriteTargets:
 
     def _with_keys(self, target: WriteTarget, statement: Statement) -> WriteTarget:
         """Add the constraints that the statement can violate to a target."""
-        kept = self._kept.of(target.table)
-        if not kept:
+        enforced = self._enforced_keys.of(target.table)
+        if not enforced:
             return target
         change = change_of(statement)
-        breaks = kept.broken_by(change)
+        breaks = enforced.broken_by(change)
         if (
             breaks
             and not change.only_inserts
@@ -71,7 +71,7 @@ class WriteTargets:
         if not related:
             return (target,)
         whole = replace(target, keys=None)
-        return (whole, *(_beside(table, target.shards) for table in related))
+        return (whole, *(_colocated_target(table, target.shards) for table in related))
 
     def related(self, table: Table) -> list[Table]:
         """Return the other tables that a native DuckDB foreign key links to `table`, in either direction."""
@@ -88,9 +88,9 @@ class WriteTargets:
     def _target(self, statement: Statement, parameters: Parameters) -> WriteTarget | None:
         match statement.kind:
             case StatementKind.INSERT:
-                return _of_insert(self._gateway, statement.numbered, parameters)
+                return _insert_target(self._gateway, statement.numbered, parameters)
             case StatementKind.UPDATE | StatementKind.DELETE | StatementKind.MERGE:
-                return _of_change(self._gateway, statement, parameters)
+                return _modify_target(self._gateway, statement, parameters)
             case StatementKind.COPY_FROM:
                 copied = statement.numbered.copy_from
                 table = None if copied is None else self._gateway.find_placed(copied.name)
@@ -99,7 +99,7 @@ class WriteTargets:
         return None if table is None else _whole(table)
 
 
-def _of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+def _insert_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
     parts = statement.insert
     table = None if parts is None else gateway.find_placed(parts.name)
     if parts is None or table is None:
@@ -107,7 +107,7 @@ def _of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -
     if table.is_reference:
         return _whole(table)
     pinned = pinned_values(gateway, table, parts, statement.text)
-    if isinstance(pinned, DealtRows):
+    if isinstance(pinned, RoundRobinRows):
         keys = pinned.keys()
         return WriteTarget(table, (keys[0][0],), keys, turn=keys[0][0])
     shards = None if pinned is None else pinned.shards(parameters)
@@ -116,7 +116,7 @@ def _of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -
     return WriteTarget(table, tuple(sorted(shards)), pinned.keys(parameters))
 
 
-def _of_change(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return None
@@ -136,7 +136,7 @@ def _whole(table: Table) -> WriteTarget:
     return WriteTarget(table, table.homes)
 
 
-def _beside(table: Table, shards: tuple[int, ...]) -> WriteTarget:
+def _colocated_target(table: Table, shards: tuple[int, ...]) -> WriteTarget:
     """Return a target for all rows of `table` on those of `shards` that store it."""
     return WriteTarget(table, tuple(shard for shard in shards if shard in table.placements))
 
@@ -145,7 +145,7 @@ def _relations(gateway: Gateway) -> dict[tuple[str, str], frozenset[tuple[str, s
     """Map each table's catalog key to those of the tables that native foreign keys link it to, in either direction."""
     if sum(not table.has_bare_shards for table in gateway.catalog.tables.values()) < 2:
         return {}  # DuckDB links only legacy tables, and listing its constraints visits every table of every shard.
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         found = duck.rows(
             connection,
             "SELECT DISTINCT system.main.lower(schema_name), system.main.lower(table_name),"

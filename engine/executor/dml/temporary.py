@@ -11,19 +11,19 @@ from ... import interruption
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.model import Definition
 from ...errors import NotSupportedError
-from ...gateway.composed import Composed
-from ...gateway.fixed_names import KnownNames, mentioning
+from ...gateway.composed import ComposedSql
+from ...gateway.fixed_names import KnownNames, parse_definitions
 from ...gateway.results.result import Result
 from ...gateway.shards.definitions import all_texts
 from ...parser.classify import ROW_WRITES, StatementKind
 from ...parser.lexer import Kind, significant
 from ...parser.mentions import identifiers
 from ...parser.names import folded
-from ...parser.references import Sort
+from ...parser.references import ReferenceKind
 from ...parser.statement import Statement
-from ...parser.table_lists import one_by_one
+from ...parser.table_lists import split_by_table
 from ...storage import duck
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Parameters, quote_identifier
 from ..context import Context
 from ..queries.queries import stream
@@ -49,27 +49,30 @@ _ANALYSED = frozenset(
 """duckraft plans these statements by the names in their text. For all others, DuckDB resolves the names."""
 
 
-def note_temporaries(context: Context) -> None:
+def record_temporaries(context: Context) -> None:
     """Record the names of the session's temporary tables and views, after a statement that may have changed them."""
     # If the query fails, names resolve as if there were no temporary objects.
     context.temporaries = frozenset()
-    with interruption.undisturbed():
+    with interruption.uninterruptible():
         found = duck.rows(
             context.connections.gateway,
             "SELECT table_name FROM system.main.duckdb_tables() WHERE temporary"
             " UNION ALL SELECT view_name FROM system.main.duckdb_views() WHERE temporary AND NOT internal",
         )
-    context.temporaries = frozenset(folded(name) for (name,) in found) - {HANDED_IN}
-    context.noted_in = context.connections.transactions.explicit
+    context.temporaries = frozenset(folded(name) for (name,) in found) - {INPUT_ROWS}
+    context.temporaries_recorded_in = context.connections.transactions.explicit
 
 
-def keep_up(context: Context) -> None:
+def refresh_temporaries(context: Context) -> None:
     """Reread the temporary names if the transaction that recorded them has ended, since it may have rolled back."""
-    if context.noted_in is not None and context.noted_in is not context.connections.transactions.explicit:
-        note_temporaries(context)
+    if (
+        context.temporaries_recorded_in is not None
+        and context.temporaries_recorded_in is not context.connections.transactions.explicit
+    ):
+        record_temporaries(context)
 
 
-def hides(context: Context, sql: str) -> bool:
+def shadows_table(context: Context, sql: str) -> bool:
     """Return whether a name in the statement may refer to a temporary object that shadows a permanent table."""
     catalog = context.gateway.catalog
     tables = {name for schema, name in (*catalog.tables, *catalog.grouped) if schema == "main"}
@@ -81,7 +84,7 @@ def hides(context: Context, sql: str) -> bool:
     )
 
 
-def spelled_out(context: Context, statement: Statement) -> Statement | None:
+def qualify_temporaries(context: Context, statement: Statement) -> Statement | None:
     """Qualify the temporary tables that an UPDATE, DELETE or MERGE of a permanent table reads.
 
     No shard then mistakes them for its own tables. Return None for any other statement.
@@ -91,9 +94,9 @@ def spelled_out(context: Context, statement: Statement) -> Statement | None:
         return None
     for one in sorted(statement.references.names, key=lambda one: -one.start):
         is_open = [part.lower() for part in one.name[:-1]] in ([], ["main"]) and not one.in_string
-        if one.sort is Sort.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
+        if one.sort is ReferenceKind.RELATION and is_open and folded(one.name[-1]) in context.temporaries:
             sql = f"{sql[: one.start]}temp.main.{quote_identifier(one.name[-1])}{sql[one.end :]}"
-    return statement.in_words(sql)
+    return statement.with_text(sql)
 
 
 def check_names_no_temporary(context: Context, statement: Statement) -> None:
@@ -102,8 +105,8 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
         return  # A trigger's body is checked whenever it fires.
     schema, last = context.gateway.schema_and_name(statement.name)
     definition = Definition(statement.definition_kind, schema, last, statement.text)
-    with context.gateway.asking(about_rows=False) as connection:
-        (known,) = mentioning(connection, [definition])
+    with context.gateway.internal_connection(about_rows=False) as connection:
+        (known,) = parse_definitions(connection, [definition])
     relations = KnownNames.of(context.gateway.catalog).relations
     named = known.relations() & context.temporaries
     hidden = {name: place for place, name in relations if name in named and place in ("main", known.schema)}
@@ -117,14 +120,14 @@ def check_names_no_temporary(context: Context, statement: Statement) -> None:
         )
 
 
-def check_leaves_tables(context: Context, statement: Statement) -> None:
+def check_shadows_no_table_macro(context: Context, statement: Statement) -> None:
     """Raise NotSupportedError if a temporary macro would shadow one used by a default, check or generated column."""
     if statement.object_kind not in ("MACRO", "FUNCTION"):
         return
     name = statement.name[-1]
     if not context.gateway.has_macro(name.lower()):
         return
-    with context.gateway.asking(about_rows=False) as connection:
+    with context.gateway.internal_connection(about_rows=False) as connection:
         texts = all_texts(connection)
     for table, text in texts:
         if name.lower() in identifiers(text):
@@ -142,7 +145,7 @@ def is_about_temporary(context: Context, statement: Statement) -> bool:
     )
 
 
-def note_change(context: Context, statement: Statement) -> None:
+def record_native_write(context: Context, statement: Statement) -> None:
     """Record a write to a temporary or attached table in the open transaction. Raises errors.Error."""
     connections = context.connections
     has_any = context.temporaries or context.gateway.has_foreign_functions
@@ -151,43 +154,44 @@ def note_change(context: Context, statement: Statement) -> None:
     if is_about_temporary(context, statement):
         connections.transactions.beside.keep_rows(connections.gateway, name[-1])
     elif context.gateway.is_elsewhere(name):
-        connections.transactions.beside.has_lasting = True
+        connections.transactions.beside.has_attached_writes = True
 
 
 def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement for which `hides` is true, or return None if the usual path is correct. Raises errors.Error."""
+    """Run a statement for which `shadows_table` is true, or return None if the usual path is correct. Raises
+    errors.Error."""
     sql = statement.text
     connection = context.connections.gateway
     fill_system_tables(context.gateway, sql)
     if statement.kind in _QUERIES or _takes_no_locks(statement):
         return stream(context, connection, sql, parameters)
-    if len(one_by_one(sql)) > 1:
-        raise unclear()
+    if len(split_by_table(sql)) > 1:
+        raise shadowed_table_error()
     if (statement.kind in _NATIVE or statement.object_kind == "TRIGGER") and is_about_temporary(
         context, statement
     ):
         verb = statement.kind.value.upper()
         if statement.kind in (*ROW_WRITES, StatementKind.TRUNCATE, StatementKind.COPY_FROM):
-            note_change(context, statement)
+            record_native_write(context, statement)
         if statement.kind not in ROW_WRITES:
             duck.execute(connection, sql, parameters)
             return Result((), verb)
         from ...gateway.participants.statements import run_whole
-        from .returning import exactly, wants_exact
+        from .returning import exact_result, wants_exact
 
         returning = statement.returning is not None
         context.connections.wants_exact = wants_exact(context.wants_returned, sql, None)
         tag = "INSERT 0" if verb == "INSERT" else verb
-        whole = Composed(((sql, 0),))
-        return exactly(
+        whole = ComposedSql(((sql, 0),))
+        return exact_result(
             run_whole(context.connections, connection, whole, parameters, tag, returning=returning)
         )
     if statement.kind in _ANALYSED:
-        raise unclear()
+        raise shadowed_table_error()
     return None
 
 
-def unclear() -> NotSupportedError:
+def shadowed_table_error() -> NotSupportedError:
     """Return the error for a statement that cannot be planned because a temporary table shadows one of its names."""
     return NotSupportedError(
         "a temporary table has the same name as a permanent table used in this statement",

@@ -16,29 +16,29 @@ from functools import partial
 
 from ...catalog.triggers import Trigger
 from ...errors import Error, Notice, NotSupportedError, ProgrammingError
-from ...gateway.composed import Composed, at_position, check
+from ...gateway.composed import ComposedSql, at_position, check
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
 from ...parser.parameters import check_parameters, parameters_in
 from ...parser.statement import Statement
-from ...parser.writable_ctes import changes_within, shared_before, with_common
+from ...parser.writable_ctes import find_writable_ctes, prepend_ctes, shared_before
 from ...storage import duck
 from ...storage.returning import WantsExact, run_returning
 from ...types import Parameters
 from ..context import Context
 from ..privileges.triggers import check_may_fire
-from ..queries.own_rows import changing_own
+from ..queries.own_rows import own_writes_overlay
 from ..queries.row_numbers import with_rowids
 from ..used_tables import uses_of
 from .copy_from import as_insert
 from .events import Event, events_of, is_returned_here
-from .keys.enforcement import working
+from .keys.enforcement import constraint_scope
 from .policy_checks import unguarded
-from .returning import exactly, wants_exact
+from .returning import exact_result, wants_exact
 from .row_triggers import for_all_rows
-from .steps import Step, empty_like, into, one_transaction, passed_table
-from .temporary import hides, is_about_temporary, unclear
+from .steps import Step, capture_into, empty_like, one_transaction, passed_table
+from .temporary import is_about_temporary, shadowed_table_error, shadows_table
 
 
 def fire(context: Context, statement: Statement, parameters: Parameters, step: Step) -> Result:
@@ -61,8 +61,8 @@ def run_within(
             "EXPLAIN is not supported for a statement with a data-modifying WITH clause",
             hint="Run EXPLAIN on each statement separately.",
         )
-    if hides(context, statement.text):  # The steps are planned by the names of the permanent tables.
-        raise unclear()
+    if shadows_table(context, statement.text):  # The steps are planned by the names of the permanent tables.
+        raise shadowed_table_error()
     if statement.kind is not StatementKind.CREATE_TABLE:  # It may have clauses that DuckDB cannot parse.
         duck.parse(context.connections.gateway, statement.text)
     text = statement.numbered.text
@@ -74,7 +74,7 @@ def run_within(
     ):
         # All constraints must be checked before DDL runs.
         if statement.kind is not StatementKind.CREATE_TABLE:
-            stack.enter_context(working(context.connections.transactions))
+            stack.enter_context(constraint_scope(context.connections.transactions))
         rest = _Steps(context, step, stack).without_changes(text, parameters)
         result = run(Statement(rest), parameters_in(rest, parameters))
         # An error in the last row must roll back the writes too.
@@ -102,7 +102,7 @@ class _Steps:
         if statement.kind is StatementKind.TRUNCATE:
             return self._truncate(statement, events)
         (event,) = events
-        rows, count = self._passing(event, parameters)
+        rows, count = self._write_and_fire(event, parameters)
         tag = f"{event.tag} {count}"
         if event.returning is None:
             return Result((), tag, rowcount=count)
@@ -111,27 +111,27 @@ class _Steps:
         connection = self.context.connections.gateway
         with at_position(None):
             columns, found = run_returning(connection, query, parameters_in(query, parameters), wants)
-        return exactly(Result(columns, tag, rows=found, rowcount=count))
+        return exact_result(Result(columns, tag, rows=found, rowcount=count))
 
     def without_changes(self, text: str, parameters: Parameters) -> str:
         """Run the DML in the WITH clause of numbered SQL, and return the SQL with the results in its place."""
-        if not all(one.is_at_top for one in changes_within(text)):
+        if not all(one.is_at_top for one in find_writable_ctes(text)):
             raise ProgrammingError(
                 "WITH clause containing a data-modifying statement must be at the top level",
                 hint="Move the WITH clause to the beginning of the statement.",
             )
         computed: set[str] = set()
-        while found := changes_within(text):
+        while found := find_writable_ctes(text):
             shared = [
                 one for one in shared_before(text, found[0]) if text[one.start : one.end] not in computed
             ]
             first = (shared or found)[0]
             body = text[first.start : first.end]
             if shared:
-                given = self._computed(with_common(first.before, f"SELECT * FROM ({body}\n)"), parameters)
+                given = self._computed(prepend_ctes(first.before, f"SELECT * FROM ({body}\n)"), parameters)
             else:
-                sql = with_common(first.before, body)
-                given = self._given(Statement(sql), parameters_in(sql, parameters))
+                sql = prepend_ctes(first.before, body)
+                given = self._materialize_write(Statement(sql), parameters_in(sql, parameters))
             query = f"SELECT * FROM {given}"
             computed.add(query)
             text = text[: first.start] + query + text[first.end :]
@@ -144,7 +144,7 @@ class _Steps:
         self.step(context, Statement(f"INSERT INTO {rows} {query}"), used).close()
         return rows
 
-    def _given(self, statement: Statement, parameters: Parameters) -> str:
+    def _materialize_write(self, statement: Statement, parameters: Parameters) -> str:
         """Run a write, and return the name of a table with its RETURNING rows, or else its row count."""
         context = self.context
         events = [] if is_about_temporary(context, statement) else events_of(context.gateway, statement)
@@ -153,14 +153,14 @@ class _Steps:
             if (remote := context.connections.remote) is not None:
                 statement, parameters = self.stack.enter_context(remote.fetching(statement, parameters, None))
             query = f"WITH duckraft_changed AS ({statement.text}\n) FROM duckraft_changed"
-            with changing_own(context):
-                context.connections.transactions.show_own(query)
+            with own_writes_overlay(context):
+                context.connections.transactions.overlay_own_writes(query)
                 return passed_table(context, self.stack, query, parameters)
         if events[0].returning is None:
             count = self.change(statement, parameters).rowcount
             return passed_table(context, self.stack, f'SELECT CAST({count} AS BIGINT) AS "Count"')
         (event,) = self._begin(statement)
-        query = event.returned(self._passing(event, parameters)[0])
+        query = event.returned(self._write_and_fire(event, parameters)[0])
         return passed_table(context, self.stack, query, parameters_in(query, parameters))
 
     def _begin(self, statement: Statement) -> list[Event]:
@@ -176,26 +176,30 @@ class _Steps:
         is_back = any(one.table[1:] == event.table.key for one in self.chain)
         if not is_back or not event.triggers or any(one in self.chain for one in event.triggers):
             return event
-        told = (
+        message = (
             f"{event.triggers[0]} was not fired because this write was caused by a trigger on the same table"
         )
-        self.context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
+        self.context.notices.append(Notice(message, sqlstate="01000", severity="WARNING"))
         return replace(event, triggers=())
 
-    def _passing(self, event: Event, parameters: Parameters) -> tuple[str, int]:
+    def _write_and_fire(self, event: Event, parameters: Parameters) -> tuple[str, int]:
         """Run a write and its AFTER triggers. Return a table of the written or deleted rows, and their count."""
-        old, rows, count = self._noting(event, parameters)
+        old, rows, count = self._write_and_capture(event, parameters)
         self._fire(event, "AFTER", old, rows)
         return rows, count
 
-    def _noting(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
+    def _write_and_capture(self, event: Event, parameters: Parameters) -> tuple[str, str, int]:
         """Run a write, and return the tables of its old and new rows, and their count."""
         context, head = self.context, event.head
         rows = empty_like(context, self.stack, event.table)
         old = empty_like(context, self.stack, event.table) if event.passes_old_rows else ""
         if event.returning is not None:
             with at_position(None):
-                check(context.connections.gateway, Composed(((event.judged(rows), None),)), parameters)
+                check(
+                    context.connections.gateway,
+                    ComposedSql(((event.validation_sql(rows), None),)),
+                    parameters,
+                )
         if event.tag == "COPY":
             query, insert = as_insert(
                 context.gateway, context.connections, Statement(head), parameters, ""
@@ -205,13 +209,15 @@ class _Steps:
         def run(sql: str, wants: WantsExact) -> Result:
             return self.step(context, Statement(sql), parameters_in(sql, parameters), wants, old)
 
-        return old or rows, rows, into(context, rows, event.table, head, run)
+        return old or rows, rows, capture_into(context, rows, event.table, head, run)
 
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
-        noted = [self._noting(event, None) if event.passes_rows else ("", "", 0) for event in events]
-        count = sum(one for *_, one in noted) + self.step(self.context, statement, None).rowcount
+        captured = [
+            self._write_and_capture(event, None) if event.passes_rows else ("", "", 0) for event in events
+        ]
+        count = sum(one for *_, one in captured) + self.step(self.context, statement, None).rowcount
         # Fire these last, so that the rows which they insert are not truncated.
-        for event, (old, rows, _) in zip(events, noted, strict=True):
+        for event, (old, rows, _) in zip(events, captured, strict=True):
             self._fire(event, "AFTER", old, rows)
         return Result((), "TRUNCATE", rowcount=count)
 

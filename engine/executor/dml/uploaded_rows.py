@@ -7,23 +7,23 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from ...errors import Error
-from ...gateway.connections.handed_rows import HandedRows
+from ...gateway.connections.uploaded_rows import UploadedRows
 from ...gateway.participants.markers import is_coordinator
 from ...gateway.results.result import Result
 from ...gateway.results.row_source import BATCH_ROWS
 from ..context import Context
-from .temporary import keep_up
+from .temporary import refresh_temporaries
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
 
-def handed_in(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
+def with_uploaded_rows(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
     """Call `run` while `rows` can be read, once, as the table HANDED_IN. Raises errors.Error."""
-    keep_up(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
+    refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
-        connections.handed_rows = handed = HandedRows(
+        connections.handed_rows = handed = UploadedRows(
             rows, cleanup, is_from_coordinator=is_coordinator(context.gateway, context.client)
         )
         try:

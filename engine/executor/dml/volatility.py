@@ -58,7 +58,7 @@ _FUNCTIONS = frozenset(
 )
 
 
-def calls_unsteady_function(sql: str) -> bool:
+def calls_volatile_function(sql: str) -> bool:
     """Return whether SQL may call a volatile or stable function. A column of the same name also matches."""
     return not identifiers(sql).isdisjoint(_FUNCTIONS)
 
@@ -71,7 +71,7 @@ def is_value_word(word: str) -> bool:
     return word.upper() in _WORDS
 
 
-def unsteady_call(lexemes: Sequence[Lexeme]) -> Lexeme | None:
+def volatile_call(lexemes: Sequence[Lexeme]) -> Lexeme | None:
     """Return the first lexeme that certainly calls a volatile or stable function, or None."""
     for index, lexeme in enumerate(lexemes):
         called = index + 1 < len(lexemes) and lexemes[index + 1].text == "("

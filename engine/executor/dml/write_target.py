@@ -13,9 +13,9 @@ _NO_KEYS, _NO_CHANGE = TableKeys(), RowChange()
 class WriteTarget(LockedRows):
     """A `WriteTarget` covers the rows of a table that a statement can read or write.
 
-    `turn` is the placement chosen by round robin for `DealtRows`. `breaks` has the constraints that duckraft enforces
-    and the statement can violate. If there are any, `change` says what the statement does. `reads_tables` is False for
-    a batch that needs no snapshot.
+    `turn` is the placement chosen by round robin for `RoundRobinRows`. `breaks` has the constraints that duckraft
+    enforces and the statement can violate. If there are any, `change` says what the statement does. `reads_tables` is
+    False for a batch that needs no snapshot.
     """
 
     turn: int | None = None

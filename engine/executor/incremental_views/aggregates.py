@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from ...errors import NotSupportedError
-from ...gateway.shards.aggregate_states import pattern_of
+from ...gateway.shards.aggregate_states import empty_query_like
 from ...parser.lexer import matching_parenthesis, significant
 from ...planner.mergeable import BY_STATE, BY_VALUE, HOLISTIC, MEANS, has_count
 from ...storage import duck
@@ -133,7 +133,7 @@ class AggregateRewriter:
         query, connection = self._select.selecting(exported), self._parser.connection
         with suppress(NotSupportedError):
             kind = value_type(duck.relation(connection, query, None).types[0])
-            lexemes = significant(text := pattern_of(connection, query))
+            lexemes = significant(text := empty_query_like(connection, query))
             # It has the form `SELECT to_aggregate_state(CAST(NULL AS type), …)`.
             at = [one.text for one in lexemes].index("(")
             value_end, call_end = (

@@ -100,7 +100,7 @@ def match(
 
 @contextmanager
 def _parser(gateway: Gateway, settings: Settings, parameters: Parameters = None) -> Iterator[Parser]:
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         set_deviating(connection, settings, deviating(connection))
         yield Parser(connection, parameters)
 

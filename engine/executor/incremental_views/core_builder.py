@@ -248,6 +248,6 @@ def _check_can_capture(gateway: Gateway, table: Table, columns: Sequence[Column]
             raise refusal(f'the column "{column.name}", whose name is reserved or whose type is VARIANT')
     if described.like:
         raise refusal(f'table "{table.name}", which has aggregate states')
-    collations = Collations(gateway.asking, lambda: gateway.catalog.grouped)
+    collations = Collations(gateway.internal_connection, lambda: gateway.catalog.grouped)
     if any("VARCHAR" in one.type for one in columns) and collations.has(table):
         raise refusal(f'text columns of table "{table.name}", which has a collation')

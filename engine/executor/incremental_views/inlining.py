@@ -14,7 +14,7 @@ from ...catalog.capture import SCHEMA, Key
 from ...catalog.table_options import TableOptions
 from ...gateway.shards.names import user_table
 from ...parser.bodies import view_query
-from ...parser.determinism import STEADY_FUNCTIONS
+from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in
 from ...planner.mergeable import AGGREGATES
 from ...types import quote_identifier
@@ -41,7 +41,7 @@ _AGGREGATING_MACROS = {
     "json_group_object",
 }
 _ALLOWED_FUNCTIONS = (
-    STEADY_FUNCTIONS | AGGREGATES | SET_FUNCTIONS | CLOCK_VALUES | _CLOCK_FUNCTIONS | _STATE_FUNCTIONS
+    STABLE_FUNCTIONS | AGGREGATES | SET_FUNCTIONS | CLOCK_VALUES | _CLOCK_FUNCTIONS | _STATE_FUNCTIONS
 ) - _AGGREGATING_MACROS
 _TABLE_FUNCTIONS = frozenset({"range", "generate_series", "unnest"})
 _REFUSED_NODES = {"RECURSIVE_CTE_NODE": "a recursive CTE", "SHOW_REF": "DESCRIBE, SHOW or SUMMARIZE"}

@@ -78,21 +78,21 @@ def drop(session: PrimarySession, tables: Sequence[Table]) -> None:
         session.execute(f"DROP TABLE IF EXISTS {full_name(table.name)}")
 
 
-def placement(gateway: Gateway, beside: Table) -> str:
+def placement(gateway: Gateway, source: Table) -> str:
     """Return the sharding clause for a table with one shard in each database that stores part of the given table."""
-    if (grouped := gateway.catalog.grouped.get(beside.key)) is None:
+    if (grouped := gateway.catalog.grouped.get(source.key)) is None:
         return f"SHARD BY EVENLY SHARDS 1{' ON ALL NODES' * (gateway.groups is not None)}"
     # Every copy of a reference table receives each write, so only one copy captures it.
-    groups = sorted(set(grouped.groups))[: 1 if beside.is_reference else None]
+    groups = sorted(set(grouped.groups))[: 1 if source.is_reference else None]
     return f"SHARD BY EVENLY SHARDS {len(groups)} ON GROUPS ({', '.join(map(quote_identifier, groups))})"
 
 
 def _take_settings(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> None:
     """Apply the settings under which a core is computed to the session."""
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         defaults = storage.relevant(settings.deviating(connection))
     if defaults != storage.settings:
-        wanted = {name: settings.SETTLED[name] for name, _ in defaults} | dict(storage.settings)
+        wanted = {name: settings.BASELINE[name] for name, _ in defaults} | dict(storage.settings)
         for name, value in wanted.items():
             session.execute(f"SET SESSION {name} = {quote_string(value)}")
 
@@ -142,14 +142,14 @@ def _create(
     session: PrimarySession,
     name: str,
     columns: Sequence[str],
-    beside: Table,
+    source: Table,
     sort_key: SortKey = (),
 ) -> None:
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
         return
     listed = ", ".join(columns)
     session.execute(
-        f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}{placement(gateway, beside)}"
+        f"CREATE TABLE IF NOT EXISTS {full_name(name)} ({listed}) {sort_clause(sort_key)}{placement(gateway, source)}"
     )
 
 

@@ -18,9 +18,9 @@ from ...gateway.results.result import Result
 from ...parser.classify import StatementKind, begins_as_write
 from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Parameters
-from ..dml.subtransactions import as_one
+from ..dml.subtransactions import atomic_block
 from ..uncommitted_ddl import used_names
 from .definition import filled
 from .substitution import Substitution, cached_statement, may_aggregate
@@ -46,7 +46,7 @@ def run_on_stored_rows(
     (head, query, tail), substitution = parts, Substitution(context)
     is_explained = statement.kind is StatementKind.EXPLAIN
     is_query = (statement.explained if is_explained else statement).kind is StatementKind.QUERY
-    can_retry = HANDED_IN not in statement.written and _survives_errors(context, is_query=is_query)
+    can_retry = INPUT_ROWS not in statement.written and _survives_errors(context, is_query=is_query)
     # A view that the query does not name must not make it fail.
     if is_query and can_retry and context.own_settings.get(VIEW_REWRITE) != "off":
         query = substitution.with_matches(query, parameters)
@@ -130,7 +130,7 @@ def _run_write(
     if replaced is not None and any(replaced.key in one.deltas for one in substitution.cores.values()):
         return None
     try:
-        with nullcontext() if statement.kind is StatementKind.COPY_TO else as_one(context):
+        with nullcontext() if statement.kind is StatementKind.COPY_TO else atomic_block(context):
             context.is_secured = True  # The statements that it runs name tables that no user may read.
             try:
                 result = run(statement)
@@ -154,7 +154,7 @@ def _survives_errors(context: Context, *, is_query: bool) -> bool:
     transactions, sessions = context.connections.transactions, context.group_sessions
     if (transaction := transactions.current) is None:
         return True
-    has_snapshot = not transaction.isolation.sees_anew or transactions.snapshots.is_held
+    has_snapshot = not transaction.isolation.has_statement_snapshots or transactions.snapshots.is_held
     has_written = transaction.implicit or transaction.writers or transaction.write_sets
     return is_query and not (has_snapshot or has_written or (sessions and sessions.begun))
 

@@ -18,7 +18,7 @@ from ...catalog.table_options import TableOptions, set_clause
 from ...errors import NotSupportedError
 from ...gateway.shards.names import user_table
 from ...parser.mentions import references_in
-from ...parser.references import Sort
+from ...parser.references import ReferenceKind
 from ...storage.settings import Settings, without_time
 from ...types import quote_identifier
 from .analysis import analyze
@@ -74,7 +74,7 @@ def _rollup_tables_in(gateway: Gateway, sql: str) -> list[str]:
 
 
 def _tables_in(gateway: Gateway, sql: str) -> list[Table]:
-    relations = (one.name for one in references_in(sql).names if one.sort is Sort.RELATION)
+    relations = (one.name for one in references_in(sql).names if one.sort is ReferenceKind.RELATION)
     return [table for table in map(gateway.find_listed, relations) if table is not None]
 
 

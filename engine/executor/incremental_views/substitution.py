@@ -16,9 +16,9 @@ from ...errors import DataError, NotSupportedError, ProgrammingError
 from ...parser.bodies import qualified, view_query
 from ...parser.isolation import Isolation
 from ...parser.lexer import Lexeme
-from ...parser.references import Reference, Sort
+from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
-from ...parser.text_cache import by_text
+from ...parser.text_cache import cached_by_text
 from ...planner.mergeable import AGGREGATES
 from ...transactions.transactions import tables_of
 from ...types import Parameters, quote_identifier
@@ -31,7 +31,7 @@ from .storage import CoreStorage, IncrementalViews
 if TYPE_CHECKING:
     from ..context import Context
 
-cached_statement = by_text(Statement)
+cached_statement = cached_by_text(Statement)
 
 _BEGINNINGS = frozenset({"SELECT", "FROM", "WITH", "TABLE", "("})
 _REDUCING = frozenset({"group", "distinct", "percentile_cont", "percentile_disc", *AGGREGATES})
@@ -127,7 +127,7 @@ class Substitution:
             name = one.name[-1].lower()
             schemas = {schema for _, schema, other in objects if other == name and schema in ("main", key[0])}
             is_known = one.name[1:] or (
-                len(schemas) == 1 if one.sort is Sort.RELATION else schemas <= {"main"}
+                len(schemas) == 1 if one.sort is ReferenceKind.RELATION else schemas <= {"main"}
             )
             if not is_known or one.in_string or gateway.has_macro(name) or name in self._context.temporaries:
                 return None
@@ -146,7 +146,7 @@ class Substitution:
         """Return where a query names each relation. One that is not in the database gets an empty schema."""
         context, found = self._context, dict[Key, list[Reference]]()
         for one in cached_statement(query).references.names:
-            if one.sort is Sort.RELATION:
+            if one.sort is ReferenceKind.RELATION:
                 schema, name = (part.lower() for part in context.gateway.schema_and_name(one.name))
                 is_other = (
                     one.in_string or name in context.temporaries or context.gateway.is_elsewhere(one.name)
@@ -166,7 +166,7 @@ class Substitution:
             return True
         if transaction.isolation is Isolation.SERIALIZABLE:  # Locks on deltas would keep no writer out.
             return False
-        has_snapshot = not transaction.isolation.sees_anew or transactions.snapshots.is_held
+        has_snapshot = not transaction.isolation.has_statement_snapshots or transactions.snapshots.is_held
         if (
             has_snapshot or (sessions and sessions.holds_snapshot)
         ) and storage.version > transaction.catalog_version:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from ...errors import NotSupportedError, ProgrammingError
-from ...parser.determinism import STEADY_FUNCTIONS
+from ...parser.determinism import STABLE_FUNCTIONS
 from ...parser.parameters import parameters_in
 from ...planner.mergeable import AGGREGATES
 from ...storage import duck
@@ -195,7 +195,7 @@ def obstacle(expression: Any) -> str:
         if (
             name
             and not node["is_operator"]
-            and (name not in STEADY_FUNCTIONS or name in AGGREGATES or name in SET_FUNCTIONS)
+            and (name not in STABLE_FUNCTIONS or name in AGGREGATES or name in SET_FUNCTIONS)
         ):
             return f"{name}()"
         if node.get("class") in _NOT_ROW_WISE:

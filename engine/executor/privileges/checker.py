@@ -10,12 +10,12 @@ from typing import TYPE_CHECKING
 
 from ...access.native import native_names
 from ...access.principal import Principal
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...parser.mentions import calls_in_definition
 from ...parser.statement import Statement
 from ...storage import duck
-from .object_checks import Judge
-from .uses import Name, Trace, unreadable, uses_of_expressions, uses_of_query
+from .object_checks import ObjectChecker
+from .uses import Name, Trace, unanalyzable_error, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -35,21 +35,21 @@ class Checker:
         check_statement: Callable[[Context, Principal, Statement, Trace], object],
         trace: Trace | None,
     ) -> None:
-        from ...admin.commands.show import OF_BACKUPS, RIGHTS
+        from ...admin.commands.show import BACKUP_TABLES, REQUIRED_PRIVILEGES
 
         self.context = context
         self.connection = connection
         self.principal = principal
         self._check_statement = check_statement
-        self.judge = Judge(
+        self.object_checker = ObjectChecker(
             context.gateway,
             connection,
             native_names(),
             principal,
             lambda name: (
-                Right.BACKUP
-                if name in OF_BACKUPS and principal.may(Right.BACKUP)
-                else RIGHTS.get(name, Right.MONITOR)
+                Privilege.BACKUP
+                if name in BACKUP_TABLES and principal.may(Privilege.BACKUP)
+                else REQUIRED_PRIVILEGES.get(name, Privilege.MONITOR)
             ),
             context.temporaries,
             lambda name: temporary_view_texts(context, name),
@@ -58,23 +58,23 @@ class Checker:
 
     def inner(self, sql: str) -> None:
         """Check a nested statement."""
-        self._check_statement(self.context, self.principal, Statement(sql), self.judge.trace)
+        self._check_statement(self.context, self.principal, Statement(sql), self.object_checker.trace)
 
     def query(self, sql: str) -> None:
         """Check a query."""
-        self.judge.check(uses_of_query(self.connection, sql))
+        self.object_checker.check(uses_of_query(self.connection, sql))
 
     def expressions(self, text: str) -> None:
         """Check a list of expressions, which may be empty."""
         if text:
-            self.judge.check(uses_of_expressions(self.connection, text))
+            self.object_checker.check(uses_of_expressions(self.connection, text))
 
     def words(self, sql: str) -> None:
         """Check DDL by its tokens: it must contain no query and no forbidden function call."""
         if (calls := calls_in_definition(sql)) is None:
-            raise unreadable()
+            raise unanalyzable_error()
         for name, constant in calls:
-            self.judge.check_word(name, constant)
+            self.object_checker.check_word(name, constant)
 
 
 def temporary_view_texts(context: Context, name: str) -> list[str]:

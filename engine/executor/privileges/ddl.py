@@ -1,9 +1,9 @@
-"""This module checks CREATE, ALTER, DROP and COMMENT, which need `Right.DEFINE` or ownership of the object."""
+"""This module checks CREATE, ALTER, DROP and COMMENT, which need `Privilege.DEFINE` or ownership of the object."""
 
 from __future__ import annotations
 
 from ...access.native import native_names
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
 from ...errors import Error, NotSupportedError, ProgrammingError
 from ...parser.bodies import enum_query
@@ -16,7 +16,7 @@ from ...storage import duck
 from .checker import Checker, in_database
 from .object_checks import query_of_view
 from .refusals import denied
-from .uses import Name, unreadable, uses_of_query
+from .uses import Name, unanalyzable_error, uses_of_query
 
 OBJECT_KINDS = {
     "TABLE": (RELATION,),
@@ -36,11 +36,11 @@ def create_table(checker: Checker, statement: Statement) -> None:
     parts = statement.create_table
     sql = parts.without_storage(cut_on_commit(statement.text)[0])
     if not parts.temporary:
-        checker.judge.require(Right.DEFINE)
+        checker.object_checker.require(Privilege.DEFINE)
         if parts.or_replace:
-            checker.judge.owner(RELATION, parts.name, is_made=True)
-        if checker.judge.target(RELATION, parts.name) is None:
-            checker.judge.elsewhere(parts.name)
+            checker.object_checker.owner(RELATION, parts.name, is_made=True)
+        if checker.object_checker.target(RELATION, parts.name) is None:
+            checker.object_checker.elsewhere(parts.name)
     if parts.query is not None:
         checker.query(parts.query)
         checker.words(sql[: parts.query_start])
@@ -58,7 +58,7 @@ def _check_references(checker: Checker, sql: str, own: Name) -> None:
     """Require REFERENCES on each table that a foreign key references, except on `own`, the referencing table."""
     for name, _ in referenced_tables(sql):
         if _folded(name) != _folded(own):
-            checker.judge.check_relation(in_database(name), TableRight.REFERENCES)
+            checker.object_checker.check_relation(in_database(name), TablePrivilege.REFERENCES)
 
 
 def _check_calls_no_macro(checker: Checker, sql: str) -> None:
@@ -78,28 +78,28 @@ def create_definition(checker: Checker, statement: Statement) -> None:
     kind = statement.object_kind
     is_macro = kind in ("MACRO", "FUNCTION")
     name = statement.name
-    if is_macro and (statement.is_temporary or checker.judge.target("MACRO", name) is None):
+    if is_macro and (statement.is_temporary or checker.object_checker.target("MACRO", name) is None):
         raise denied(
             "must be superuser to define temporary macros or macros in other databases",
             hint="Use CREATE MACRO to create a permanent macro in this database.",
         )
     if not statement.is_temporary:
-        checker.judge.require(Right.DEFINE)
-        if checker.judge.target(kind, name) is None:
-            checker.judge.elsewhere(name)
+        checker.object_checker.require(Privilege.DEFINE)
+        if checker.object_checker.target(kind, name) is None:
+            checker.object_checker.elsewhere(name)
     if is_macro:
-        _check_hides_none(checker, name)
+        _check_overrides_no_builtin(checker, name)
     if statement.or_replace and not statement.is_temporary:
         for known in ("MACRO", "MACRO TABLE") if is_macro else (RELATION if kind == "VIEW" else kind,):
-            checker.judge.owner(known, name, is_made=True)
+            checker.object_checker.owner(known, name, is_made=True)
     if is_macro:
         _check_new_macro(checker, sql, name)
     if kind == "VIEW":
         if statement.is_temporary:
-            checker.judge.check(uses_of_query(checker.connection, query_of_view(sql)))
+            checker.object_checker.check(uses_of_query(checker.connection, query_of_view(sql)))
         else:
-            _, schema, _ = checker.judge.target(RELATION, name) or (RELATION, "main", "")
-            checker.judge.check_lasting(checker.judge.uses_of_view(schema, sql))
+            _, schema, _ = checker.object_checker.target(RELATION, name) or (RELATION, "main", "")
+            checker.object_checker.check_stored(checker.object_checker.uses_of_view(schema, sql))
     elif kind == "TYPE" and (body := enum_query(sql)):
         checker.query(sql[body.start : body.end])
         checker.words(sql[: body.start] + sql[body.end :])
@@ -107,10 +107,10 @@ def create_definition(checker: Checker, statement: Statement) -> None:
         checker.words(sql)
 
 
-def _check_hides_none(checker: Checker, name: Name) -> None:
+def _check_overrides_no_builtin(checker: Checker, name: Name) -> None:
     """Reject a macro that would override a built-in DuckDB function in the statements of all users."""
     native = native_names()
-    target = checker.judge.target("MACRO", name)
+    target = checker.object_checker.target("MACRO", name)
     if target is not None and target[1] == "main" and target[2] in native.scalars | native.tables:
         raise denied(
             f'must be superuser to override DuckDB function "{name[-1]}" with a macro, because it would '
@@ -129,12 +129,12 @@ def _check_new_macro(checker: Checker, sql: str, name: Name) -> None:
         duck.begin(checker.connection)
         try:
             duck.execute(checker.connection, sql)
-            checker.judge.check_new_macro(name[-1].lower())
+            checker.object_checker.check_new_macro(name[-1].lower())
         finally:
             duck.clean_up(checker.connection, "ROLLBACK")
 
 
-def of_owner(checker: Checker, statement: Statement) -> None:
+def check_ownership(checker: Checker, statement: Statement) -> None:
     """Check ALTER, DROP, COMMENT or CREATE INDEX, which only the object's owner may run."""
     sql = statement.text
     kind = statement.target_kind
@@ -149,12 +149,12 @@ def of_owner(checker: Checker, statement: Statement) -> None:
         _index(checker, statement)
         return
     if kind not in OBJECT_KINDS:
-        raise _for_superusers(checker, statement, kind)
+        raise _superuser_only_error(checker, statement, kind)
     name = statement.target
     if not name:
-        raise unreadable()
+        raise unanalyzable_error()
     for known in OBJECT_KINDS[kind]:
-        checker.judge.owner(known, name)
+        checker.object_checker.owner(known, name)
     if statement.kind is not StatementKind.DROP:
         checker.words(sql)
     if statement.kind is StatementKind.ALTER:
@@ -162,7 +162,7 @@ def of_owner(checker: Checker, statement: Statement) -> None:
         _check_references(checker, sql, name)
 
 
-def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
+def _superuser_only_error(checker: Checker, statement: Statement, kind: str) -> Error:
     """Return the error for ALTER, DROP or COMMENT on a kind of object that has no owner or is not supported."""
     verb = statement.verb
     what = f"{'COMMENT ON' if verb == 'COMMENT' else verb} {kind}"
@@ -176,12 +176,12 @@ def _for_superusers(checker: Checker, statement: Statement, kind: str) -> Error:
 def _index(checker: Checker, statement: Statement) -> None:
     name = statement.target
     if not name or statement.kind is StatementKind.ALTER:
-        raise _for_superusers(checker, statement, "INDEX")
+        raise _superuser_only_error(checker, statement, "INDEX")
     if statement.kind is StatementKind.COMMENT:
         checker.words(statement.text)
     if statement.kind is StatementKind.CREATE_INDEX:
         checker.words(statement.text)
-        checker.judge.owner(RELATION, name, must_exist=True)
+        checker.object_checker.owner(RELATION, name, must_exist=True)
         return
     rows = duck.rows(
         checker.connection,
@@ -191,7 +191,7 @@ def _index(checker: Checker, statement: Statement) -> None:
     )
     rows += [table.key for table in checker.context.gateway.catalog.ready_tables() if table.index(name[-1])]
     for schema, table in rows:
-        checker.judge.owner(RELATION, (schema, table), must_exist=True)
+        checker.object_checker.owner(RELATION, (schema, table), must_exist=True)
 
 
 def create_sequence(checker: Checker, statement: Statement) -> None:
@@ -199,8 +199,8 @@ def create_sequence(checker: Checker, statement: Statement) -> None:
     if statement.is_temporary:
         return
     name = statement.name
-    checker.judge.require(Right.DEFINE)
+    checker.object_checker.require(Privilege.DEFINE)
     if statement.or_replace:
-        checker.judge.owner(RELATION, name, is_made=True)
-    if checker.judge.target(RELATION, name) is None:
-        checker.judge.elsewhere(name)
+        checker.object_checker.owner(RELATION, name, is_made=True)
+    if checker.object_checker.target(RELATION, name) is None:
+        checker.object_checker.elsewhere(name)

@@ -12,21 +12,21 @@ from collections.abc import Callable, Iterator
 from itertools import pairwise
 from typing import TYPE_CHECKING
 
-from ...access.builtin import READING_FILES, REFUSED_SCALARS, right_to_call
-from ...access.rights import Right
+from ...access.builtin import READING_FILES, REFUSED_SCALARS, privilege_to_call
+from ...access.privileges import Privilege
 from ...access.roles import RELATION
 from ...errors import Error
 from ...parser.bodies import macro_bodies
 from ...parser.classify import StatementKind
 from ...parser.lexer import Kind, significant
-from ...parser.locking import without_row_locks
+from ...parser.locks import without_row_locks
 from ...parser.mentions import first_parentheses
 from ...parser.names import folded
 from ...parser.show import parse_shown_list
 from ...parser.statement import Statement
 from ...storage import duck
 from .object_checks import query_of_view
-from .uses import Call, Name, Uses, uses_of_change, uses_of_expressions, uses_of_merge, uses_of_query
+from .uses import Call, Name, Uses, uses_of_dml, uses_of_expressions, uses_of_merge, uses_of_query
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 _Ask = Callable[[duck.Connection, str], Uses]
 
 _CHANGES = frozenset({StatementKind.INSERT, StatementKind.UPDATE, StatementKind.DELETE})
-_OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
+_INTERNAL_SCHEMAS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
 _FILE = re.compile(r"[^\w$ ]|^(?:csv|tsv|json|jsonl|ndjson|parquet|db|duckdb|gz|zst|xlsx)$", re.IGNORECASE)
 """This matches a name part that makes DuckDB treat the name as a file path."""
 _SECRET_SETTING = re.compile("secret|password|token|key|credential", re.IGNORECASE)
@@ -49,11 +49,11 @@ _TEMPORARY_VIEWS = (
 )
 
 
-def reaches_out(context: Context, statement: Statement) -> bool:
+def has_external_access(context: Context, statement: Statement) -> bool:
     """Return whether a single statement that has a query or expressions uses anything outside the database."""
     try:
-        with context.gateway.asking(about_rows=False) as connection:
-            reach = _Reach(context, connection)
+        with context.gateway.internal_connection(about_rows=False) as connection:
+            reach = _ExternalAccessSearch(context, connection)
             return any(reach.has(ask(connection, text)) for ask, text in _parts(statement))
     except Error as error:
         # An invalid statement accesses nothing.
@@ -70,7 +70,7 @@ def _parts(statement: Statement) -> Iterator[tuple[_Ask, str]]:
             shown = parse_shown_list(statement)
             yield uses_of_query, f"FROM {shown.relation} {sql[shown.rest_start :]}"
         case kind if kind in _CHANGES:
-            yield uses_of_change, sql
+            yield uses_of_dml, sql
         case StatementKind.MERGE:
             parts = statement.change
             if parts is not None:
@@ -110,7 +110,7 @@ def _names_files(sql: str) -> bool:
     return False
 
 
-class _Reach:
+class _ExternalAccessSearch:
     """This class searches what a statement uses for external access. It visits each view and macro once."""
 
     def __init__(self, context: Context, connection: duck.Connection) -> None:
@@ -121,7 +121,7 @@ class _Reach:
     def has(self, uses: Uses) -> bool:
         """Return whether any relation or call in `uses` leads outside the database."""
         names = uses.reads | {tuple(path) for _, *path in uses.shown if path}
-        return any(map(self._is_file, names)) or any(map(self._leads_out, uses.calls))
+        return any(map(self._is_file, names)) or any(map(self._is_external_call, uses.calls))
 
     def _is_file(self, name: Name) -> bool:
         gateway = self._context.gateway
@@ -139,16 +139,16 @@ class _Reach:
     def _view(self, text: str) -> bool:
         return self.has(uses_of_query(self._connection, query_of_view(text)))
 
-    def _leads_out(self, call: Call) -> bool:
+    def _is_external_call(self, call: Call) -> bool:
         *qualifiers, last = (part.lower() for part in call.name)
-        if _OURS.intersection(qualifiers):
+        if _INTERNAL_SCHEMAS.intersection(qualifiers):
             return False
         if self._context.has_own_macros or self._context.gateway.has_macro(last):
             macros = duck.rows(self._context.connections.gateway, _MACROS, [last])
             if macros:
                 return self._is_first(f"{last}()") and any(self._macro(*macro) for macro in macros)
         if call.is_table:
-            return right_to_call(last) in (Right.READ_FILES, True)
+            return privilege_to_call(last) in (Privilege.READ_FILES, True)
         if last == "current_setting":
             return any(_SECRET_SETTING.search(name or "") for name in call.constants[:1])
         return last in REFUSED_SCALARS

@@ -13,7 +13,7 @@ from ...storage import duck
 from . import ddl, queries_and_dml, settings, triggers
 from .checker import Checker
 from .refusals import denied
-from .uses import Trace, unreadable
+from .uses import Trace, unanalyzable_error
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -45,10 +45,10 @@ _CHECKS: dict[StatementKind, _Check] = {
     StatementKind.CREATE_TABLE: ddl.create_table,
     StatementKind.CREATE_DEFINITION: ddl.create_definition,
     StatementKind.CREATE_SEQUENCE: ddl.create_sequence,
-    StatementKind.CREATE_INDEX: ddl.of_owner,
-    StatementKind.DROP: ddl.of_owner,
-    StatementKind.ALTER: ddl.of_owner,
-    StatementKind.COMMENT: ddl.of_owner,
+    StatementKind.CREATE_INDEX: ddl.check_ownership,
+    StatementKind.DROP: ddl.check_ownership,
+    StatementKind.ALTER: ddl.check_ownership,
+    StatementKind.COMMENT: ddl.check_ownership,
     StatementKind.SETTING: settings.setting,
     StatementKind.PREPARED: queries_and_dml.prepared,
     StatementKind.CHECKPOINT: settings.operate,
@@ -57,7 +57,7 @@ _CHECKS: dict[StatementKind, _Check] = {
 }
 """Kinds that are neither here nor in `_FREE` need a superuser: ATTACH, EXPORT, IMPORT, COPY FROM DATABASE."""
 
-_LASTING = frozenset(
+_CACHEABLE = frozenset(
     {
         StatementKind.QUERY,
         StatementKind.INSERT,
@@ -85,22 +85,22 @@ def check_statement(
             f"permission denied: only superusers can run {statement.verb}",
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
-    with context.gateway.asking(about_rows=False) as connection:
-        if statement.kind not in _LASTING:
-            _check_is_one(connection, statement.text)
+    with context.gateway.internal_connection(about_rows=False) as connection:
+        if statement.kind not in _CACHEABLE:
+            _check_single_statement(connection, statement.text)
         checker = Checker(context, connection, principal, check_statement, trace)
         check(checker, statement)
-    if checker.judge.lends_files:
+    if checker.object_checker.reads_files_as_owner:
         context.may_read_files = True
         return False
-    return statement.kind in _LASTING
+    return statement.kind in _CACHEABLE
 
 
-def _check_is_one(connection: duck.Connection, sql: str) -> None:
+def _check_single_statement(connection: duck.Connection, sql: str) -> None:
     """Reject a text that DuckDB parses as several statements. Kinds that it parses for their check do not need this."""
     try:
         statement = duck.parse(connection, sql)
     except Error:
         return  # The statement is duckraft's own syntax, or invalid.
     if statement is None:
-        raise unreadable()
+        raise unanalyzable_error()

@@ -20,11 +20,11 @@ from ...access.builtin import (
     REFUSED_SCALARS,
     SEQUENCE_FUNCTIONS,
     is_hidden_setting,
-    right_to_call,
+    privilege_to_call,
 )
 from ...access.native import Native
 from ...access.principal import Principal, RolePrincipal
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION, Object
 from ...errors import ProgrammingError
 from ...gateway.participants.markers import NUMBERED
@@ -36,24 +36,26 @@ from ...parser.names import folded as folded_name
 from ...parser.names import name_at
 from ...sharding import DirectoryStrategy, RangeStrategy
 from ...storage import duck
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 from .columns import ColumnSearch
 from .refusals import denied, denied_on, missing
-from .uses import Call, Name, Trace, Uses, unreadable, uses_of_expressions, uses_of_query
+from .uses import Call, Name, Trace, Uses, unanalyzable_error, uses_of_expressions, uses_of_query
 
 if TYPE_CHECKING:
     from ...gateway.gateway import Gateway
 
 _HOMES = frozenset({"memory", "main", "system", "pg_catalog", "information_schema"})
 _STANDARD = frozenset({"pg_catalog", "information_schema", "duckraft_pg", "duckraft_information"})
-_OF_TABLES = ("_tables", "_indexes", "_sequences")
+_TABLE_SUFFIXES = ("_tables", "_indexes", "_sequences")
 """PostgreSQL's statistics relations with these suffixes only describe tables, as pg_class does."""
-_OF_SESSIONS = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
+_SESSION_PREFIXES = ("pg_stat_", "pg_locks", "source_sessions", "source_locks")
 """Relations with these prefixes expose other sessions: PostgreSQL's relations, and their sources in duckraft."""
 _STANDARD_PLACES = [[schema] for schema in _STANDARD]
-_OURS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
-_OF_POLICIES = frozenset({TableRight.SELECT, TableRight.INSERT, TableRight.UPDATE, TableRight.DELETE})
+_INTERNAL_SCHEMAS = frozenset({"duckraft", "duckraft_pg", "duckraft_information"})
+_POLICY_PRIVILEGES = frozenset(
+    {TablePrivilege.SELECT, TablePrivilege.INSERT, TablePrivilege.UPDATE, TablePrivilege.DELETE}
+)
 _WITH_VALUES = frozenset({"statistics", "advice", "shard_load", "storage_info", "pragma_storage_info"})
 _WITH_BOUNDS = (RangeStrategy, DirectoryStrategy)
 _PLAIN = re.compile(r"\w+")
@@ -68,7 +70,7 @@ _MACROS = (
 )
 
 
-class Judge:
+class ObjectChecker:
     """This class checks the privileges of one principal on database objects.
 
     `temporaries` has the folded names of the session's temporary tables and views. `monitored` returns the privilege
@@ -82,7 +84,7 @@ class Judge:
         connection: duck.Connection,
         native: Native,
         principal: Principal,
-        monitored: Callable[[str], Right | None],
+        monitored: Callable[[str], Privilege | None],
         temporaries: frozenset[str] = frozenset(),
         view_texts: Callable[[str], Sequence[str]] = lambda _: (),
         *,
@@ -101,17 +103,17 @@ class Judge:
         self._seen: set[tuple[str, str, object]] = set()
 
     @property
-    def lends_files(self) -> bool:
+    def reads_files_as_owner(self) -> bool:
         """Return whether a file is read with the privileges of a view's owner."""
         return any(kind == "file" for _, kind, _ in self._seen)
 
     def check(self, uses: Uses) -> None:
         """Raise ProgrammingError if the principal may not use an object (42501), or if it does not exist (42P01)."""
         for names, right in (
-            (uses.reads, TableRight.SELECT),
-            (uses.inserts, TableRight.INSERT),
-            (uses.updates, TableRight.UPDATE),
-            (uses.deletes, TableRight.DELETE),
+            (uses.reads, TablePrivilege.SELECT),
+            (uses.inserts, TablePrivilege.INSERT),
+            (uses.updates, TablePrivilege.UPDATE),
+            (uses.deletes, TablePrivilege.DELETE),
         ):
             for name in sorted(names):
                 self.check_relation(name, right, uses)
@@ -127,21 +129,21 @@ class Judge:
     def check_as(self, role: str, uses: Uses) -> None:
         """Check the body of a view that runs as `role`. An empty name stands for a superuser."""
         if self._has_all(role):
-            self._check_lent(uses)
+            self._check_superuser_view(uses)
         else:
-            self._judge_of(role).check(uses)
+            self._checker_for(role).check(uses)
 
     def _note_names(self, uses: Uses) -> None:
         self.trace.functions.update(call.name[-1].lower() for call in uses.calls)
         self.trace.ctes.update(map(str.lower, uses.ctes))
 
-    def check_lasting(self, uses: Uses) -> None:
+    def check_stored(self, uses: Uses) -> None:
         """Run `check` for a stored definition, which would read a file once a table with a file-like name is gone."""
         if any(map(_may_become_file, uses.reads)):
-            self.require(Right.READ_FILES)
+            self.require(Privilege.READ_FILES)
         self.check(uses)
 
-    def require(self, right: Right) -> None:
+    def require(self, right: Privilege) -> None:
         """Raise ProgrammingError (42501) unless the principal has a system privilege."""
         if not self._principal.may(right):
             raise denied(f"permission denied: privilege {right} is required", right)
@@ -190,10 +192,10 @@ class Judge:
         if first.startswith("duckraft") and first != "duckraft":
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
         if first != "temp":
-            self.require(Right.READ_FILES)
-            self.require(Right.WRITE_FILES)
+            self.require(Privilege.READ_FILES)
+            self.require(Privilege.WRITE_FILES)
 
-    def check_relation(self, name: Name, right: TableRight, uses: Uses | None = None) -> None:
+    def check_relation(self, name: Name, right: TablePrivilege, uses: Uses | None = None) -> None:
         """Raise ProgrammingError unless the principal has a privilege on a relation, or on the columns used."""
         if _may_become_file(name) and not self._has_relation(name):
             self._check_outside(name, right)
@@ -208,7 +210,7 @@ class Judge:
             self._check_temporary(
                 folded_name(name[1])
             )  # In DuckDB, temporary objects are also in schema "main".
-        if len(folded) == 1 and folded[0] == HANDED_IN:
+        if len(folded) == 1 and folded[0] == INPUT_ROWS:
             return
         if self._is_own_or_system(folded, right):
             return
@@ -218,7 +220,7 @@ class Judge:
                 if not self._principal.may_on(target, right):
                     self._check_columns(name, target, right, uses)
                 self.trace.relations.add((self._principal.name, target, right))
-                if right in _OF_POLICIES and self._gateway.catalog.access.is_subject(
+                if right in _POLICY_PRIVILEGES and self._gateway.catalog.access.is_subject(
                     self._principal.name, target
                 ):
                     self.trace.protected.add(target)
@@ -228,7 +230,7 @@ class Judge:
             raise missing(name)
         self._check_outside(name, right)
 
-    def _check_columns(self, name: Name, target: Object, right: TableRight, uses: Uses | None) -> None:
+    def _check_columns(self, name: Name, target: Object, right: TablePrivilege, uses: Uses | None) -> None:
         catalog, error = self._gateway.catalog, denied_on(name, right)
         granted, table = (
             catalog.access.granted_columns(self._principal.name, target, right),
@@ -237,7 +239,7 @@ class Judge:
         if not granted or table is None or uses is None or not uses.trees:
             raise error
         others = {column.name.lower() for column in table.columns} - granted
-        if right is TableRight.SELECT:
+        if right is TablePrivilege.SELECT:
             search = ColumnSearch(
                 target[2],
                 others | {"rowid"},
@@ -283,7 +285,7 @@ class Judge:
             return False
         return True
 
-    def _is_own_or_system(self, folded: Name, right: TableRight) -> bool:
+    def _is_own_or_system(self, folded: Name, right: TablePrivilege) -> bool:
         """Return whether a relation is temporary or a system relation, and if so, check the access to it."""
         *qualifiers, last = folded
         if qualifiers[:1] == ["temp"]:
@@ -302,18 +304,18 @@ class Judge:
             self._only_read(right)
         elif qualifiers or not is_native or (RELATION, "main", last) in self._gateway.catalog.objects():
             return False
-        tells_of_sessions = last.startswith(_OF_SESSIONS) and not last.endswith(_OF_TABLES)
-        tells_of_instance = last in MONITORING and qualifiers != ["duckraft_pg"]
+        exposes_sessions = last.startswith(_SESSION_PREFIXES) and not last.endswith(_TABLE_SUFFIXES)
+        exposes_instance = last in MONITORING and qualifiers != ["duckraft_pg"]
         if last in LOGS:
             raise denied(f"permission denied for {last}", hint="Only superusers can read it.")
-        if tells_of_instance or tells_of_sessions:
-            self.require(Right.MONITOR)
+        if exposes_instance or exposes_sessions:
+            self.require(Privilege.MONITOR)
         elif qualifiers and not is_native and not is_standard:
             return False
         return True
 
-    def _only_read(self, right: TableRight) -> None:
-        if right is not TableRight.SELECT:
+    def _only_read(self, right: TablePrivilege) -> None:
+        if right is not TablePrivilege.SELECT:
             raise denied("system tables are read-only")
 
     def _check_temporary(self, name: str) -> None:
@@ -330,10 +332,10 @@ class Judge:
         owner = catalog.access.reader_of(target, self.trace.role)
         uses = self.uses_of_view(view.schema, view.sql)
         if self._has_all(owner):
-            self._check_lent(uses)
+            self._check_superuser_view(uses)
             return
         try:
-            self._judge_of(owner).check(uses)
+            self._checker_for(owner).check(uses)
         except ProgrammingError as error:
             whose = "its owner" if owner == catalog.access.owners.get(target) else "its caller"
             error.detail = f'View "{view.name}" runs with the privileges of {whose}, "{owner}".'
@@ -350,7 +352,7 @@ class Judge:
             }
         return uses
 
-    def _check_lent(self, uses: Uses) -> None:
+    def _check_superuser_view(self, uses: Uses) -> None:
         """Check the body of a superuser's view.
 
         Its privileges do not extend to the views and macros of other roles, who could change them.
@@ -360,14 +362,14 @@ class Judge:
         for name in uses.reads:
             target = self.target(RELATION, name)
             if target is not None:
-                self.trace.relations.add(("", target, TableRight.SELECT))
+                self.trace.relations.add(("", target, TablePrivilege.SELECT))
                 self._check_view(target)
         for call in uses.calls:
             for inner, owner in self._macros(call.name[-1].lower()):
                 if not self._has_all(owner):
-                    self._judge_of(owner).check(replace(inner, trees=[]))
+                    self._checker_for(owner).check(replace(inner, trees=[]))
                 elif self._first("lent macro", call.name[-1].lower()):
-                    self._check_lent(inner)
+                    self._check_superuser_view(inner)
 
     def _note_files(self, uses: Uses) -> None:
         """Record the files that the body of a view reads."""
@@ -376,10 +378,10 @@ class Judge:
         for name in (*names, *calls):
             self._first("file", name)
 
-    def _judge_of(self, owner: str) -> Judge:
+    def _checker_for(self, owner: str) -> ObjectChecker:
         """Return a checker for the body of a view, with the privileges of its owner."""
         principal = RolePrincipal(self._gateway.catalog.access, owner)
-        judge = Judge(
+        checker = ObjectChecker(
             self._gateway,
             self._connection,
             self._native,
@@ -388,19 +390,19 @@ class Judge:
             lends=True,
             trace=self.trace,
         )
-        judge._seen = self._seen
-        return judge
+        checker._seen = self._seen
+        return checker
 
     def _has_all(self, owner: str) -> bool:
         """Return whether an owner has all privileges, which is true of a superuser and of the empty name."""
         return not owner or self._gateway.catalog.access.is_superuser(owner)
 
-    def _check_outside(self, name: Name, right: TableRight) -> None:
+    def _check_outside(self, name: Name, right: TablePrivilege) -> None:
         """Check a name that may denote a file, or a table in an attached database."""
         first = name[0].lower()
         if first.startswith("duckraft") or name[-1].lower().startswith(ROWS_PREFIX):
             raise denied(f'"{name[0]}" is internal to duckraft', hint="Refer to the table by its own name.")
-        needed = Right.READ_FILES if right is TableRight.SELECT else Right.WRITE_FILES
+        needed = Privilege.READ_FILES if right is TablePrivilege.SELECT else Privilege.WRITE_FILES
         if not self._principal.may(needed):
             if len(name) == 2 and _PLAIN.fullmatch(name[1]) and self._gateway.has_schema(name[0]):
                 raise missing(name[1:] if name[0].lower() == "main" else name)
@@ -414,22 +416,26 @@ class Judge:
         kind, *path = shown
         name = tuple(path)
         if kind == "SHOW" and not all(map(_PLAIN.fullmatch, name)):
-            self._check_outside(name, TableRight.SELECT)
+            self._check_outside(name, TablePrivilege.SELECT)
         if (
             kind == "SHOW"
             and is_hidden_setting(name[-1])
             and (RELATION, "main", name[-1].lower()) not in (self._gateway.catalog.objects())
         ):
-            self.require(Right.MONITOR)
+            self.require(Privilege.MONITOR)
 
     def _check_call(self, call: Call) -> None:
         *qualifiers, last = (part.lower() for part in call.name)
         known = self._native.tables if call.is_table else self._native.scalars | REFUSED_SCALARS
-        is_ours = qualifiers[-1:] != [] and qualifiers[-1] in _OURS and qualifiers[:-1] in ([], ["memory"])
+        is_ours = (
+            qualifiers[-1:] != []
+            and qualifiers[-1] in _INTERNAL_SCHEMAS
+            and qualifiers[:-1] in ([], ["memory"])
+        )
         schemas = {key[2] for key in self._gateway.catalog.objects() if key[0] == "SCHEMA"}
         if not is_ours and not _HOMES.union(schemas).issuperset(qualifiers):
-            self.require(Right.READ_FILES)
-            self.require(Right.LOAD_EXTENSIONS)
+            self.require(Privilege.READ_FILES)
+            self.require(Privilege.LOAD_EXTENSIONS)
         # If a macro has the name of a DuckDB function, the call may resolve to either.
         if (self._check_macro(last) or is_ours) and last not in known and last != READER:
             return
@@ -441,7 +447,7 @@ class Judge:
             self._check_sequence(call)
         elif last in ("current_setting", "set_config", READER):
             if not call.constants or call.constants[0] is None or is_hidden_setting(call.constants[0]):
-                self.require(Right.MONITOR)
+                self.require(Privilege.MONITOR)
         elif last not in known and last not in HARMLESS_TABLES:
             self._check_extension(last)
 
@@ -450,7 +456,7 @@ class Judge:
 
         `constant` is the first argument if that is a string literal.
         """
-        if name in self._native.tables and right_to_call(name) is not None:
+        if name in self._native.tables and privilege_to_call(name) is not None:
             raise denied(f"permission denied for function {name}")
         if name in REFUSED_SCALARS:
             raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
@@ -474,10 +480,10 @@ class Judge:
             self._check_extension(name)
             return
         self.check_shows_no_values(name)
-        needed = right_to_call(name)
+        needed = privilege_to_call(name)
         if needed is True:
             raise denied(f"permission denied for function {name}", hint="Only superusers can call it.")
-        if isinstance(needed, Right) and not self._principal.may(needed):
+        if isinstance(needed, Privilege) and not self._principal.may(needed):
             raise denied(f"permission denied for function {name}: privilege {needed} is required", needed)
 
     def _check_extension(self, name: str) -> None:
@@ -491,14 +497,14 @@ class Judge:
         if any(database == "memory" and not internal for database, internal in found):
             return  # duckraft created this macro. User macros were checked earlier.
         if found:
-            self.require(Right.LOAD_EXTENSIONS)
-        elif not self._principal.may(Right.LOAD_EXTENSIONS):
+            self.require(Privilege.LOAD_EXTENSIONS)
+        elif not self._principal.may(Privilege.LOAD_EXTENSIONS):
             # DuckDB would look for an extension that has it.
             raise ProgrammingError(
                 f"function {name} does not exist",
                 sqlstate="42883",
                 hint="If an extension provides it, loading the extension requires privilege "
-                f"{Right.LOAD_EXTENSIONS}.",
+                f"{Privilege.LOAD_EXTENSIONS}.",
             )
 
     def _check_macro(self, name: str) -> bool:
@@ -514,7 +520,7 @@ class Judge:
                 uses.trees = []  # Its arguments may name any column, so column privileges do not count.
                 self.check(uses)
                 if self._lends and owner != self._principal.name and not self._has_all(owner):
-                    self._judge_of(owner).check(uses)
+                    self._checker_for(owner).check(uses)
         finally:
             self._temporaries = temporaries
         return True
@@ -522,7 +528,7 @@ class Judge:
     def check_new_macro(self, name: str) -> None:
         """Check the body of a macro that exists only on this connection. `name` is folded. Raises ProgrammingError."""
         for uses, _ in self._bodies(name):
-            self.check_lasting(uses)
+            self.check_stored(uses)
 
     def _macros(self, name: str) -> list[tuple[Uses, str]]:
         """Return the uses and the owner of each macro with this name."""
@@ -549,8 +555,8 @@ class Judge:
             )
         target = self.target(RELATION, found[0])
         if target is not None and target in self._gateway.catalog.objects():
-            if not self._principal.may_on(target, TableRight.UPDATE):
-                raise denied_on(found[0], TableRight.UPDATE)
+            if not self._principal.may_on(target, TablePrivilege.UPDATE):
+                raise denied_on(found[0], TablePrivilege.UPDATE)
         elif target is None:
             self.elsewhere(found[0])
 
@@ -572,5 +578,5 @@ def query_of_view(text: str) -> str:
     """Return the query of a CREATE VIEW statement."""
     body = view_body(text)
     if body is None:
-        raise unreadable()
+        raise unanalyzable_error()
     return text[body.start : body.end]

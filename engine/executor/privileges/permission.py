@@ -14,12 +14,12 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from ...access import closed_files
+from ...access import file_guard
 from ...access.builtin import HARMLESS_TABLES, LOCAL_SETTINGS
-from ...access.principal import Anybody, Principal, RolePrincipal
-from ...access.rights import Right
+from ...access.principal import AnonymousPrincipal, Principal, RolePrincipal
+from ...access.privileges import Privilege
 from ...access.roles import NO_USER
-from ...catalog.catalogs import MAKER
+from ...catalog.catalogs import CREATOR_ROLE
 from ...errors import Error, IntegrityError, NoShardError
 from ...gateway.services.access_control import EMBEDDED
 from ...lazy import regex
@@ -27,23 +27,23 @@ from ...parser.classify import CREATE_OBJECT, ROW_WRITES, StatementKind
 from ...parser.configuration import Configuration
 from ...parser.lexer import Kind, Lexeme, scan
 from ...parser.statement import Statement
-from ...parser.table_lists import one_by_one
+from ...parser.table_lists import split_by_table
 from ...parser.value_rows import without_rows
 from ...settings import SESSION_SETTINGS
 from ..settings.security_settings import is_security_setting
-from .uses import unreadable
+from .uses import unanalyzable_error
 
 if TYPE_CHECKING:
     from ..context import Context
 
-_ODD_BLANKS = regex("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
+_UNICODE_SPACES = regex("[\xa0\u2000-\u200b\u202f\u205f\u2060\u3000\ufeff]")
 _QUOTED = regex(r"""'[^']*(?:''[^']*)*'|"[^"]*\"""")
 _HARD_TO_QUOTE = regex(r"\\|--|/\*")
 """After an escape or a comment, `_QUOTED` cannot determine where a string ends."""
 _DOLLAR_QUOTE = regex(r"\$(?!\d)")
 _KEY_VALUE = regex(r'(?s)key ".*"(?= does not exist| is still referenced)')
 _COMPARISONS = frozenset({"=", "<", ">", "<=", ">=", "<>", "!="})
-_RECORDED = frozenset(
+_AUDITED = frozenset(
     {
         StatementKind.ADMIN,
         StatementKind.ATTACHMENT,
@@ -56,7 +56,7 @@ _RECORDED = frozenset(
     }
 )
 """These kinds are audited for remote users. Statements on roles and the archive are audited for all users."""
-_MAY_REACH_OUT = ROW_WRITES | {
+_AUDITED_IF_EXTERNAL = ROW_WRITES | {
     StatementKind.QUERY,
     StatementKind.ROW_LOCKS,
     StatementKind.ADVISORY,
@@ -76,7 +76,7 @@ def _are_in_texts(sql: str) -> bool:
     if _HARD_TO_QUOTE.search(sql):
         return False
     rest = _QUOTED.sub(lambda found: "''" if found[0][0] == "'" else found[0], sql)
-    return _ODD_BLANKS.search(rest) is None and _DOLLAR_QUOTE.search(rest) is None
+    return _UNICODE_SPACES.search(rest) is None and _DOLLAR_QUOTE.search(rest) is None
 
 
 def admit(context: Context, statement: Statement) -> None:
@@ -88,22 +88,22 @@ def admit(context: Context, statement: Statement) -> None:
     if context.is_secured or (is_embedded and not context.client.role):
         return
     if not is_embedded:
-        context.gateway.access.keep_files_out()
+        context.gateway.access.enable_file_restrictions()
     sql = statement.written
-    for single in one_by_one(sql):
+    for single in split_by_table(sql):
         check(context, statement if single is sql else Statement(single))
     if is_embedded:
         return
     context.connections.permit_files(is_permitted=context.may_read_files)
     if not context.may_read_files:
-        closed_files.check(sql)
+        file_guard.check(sql)
 
 
 def check(context: Context, statement: Statement) -> None:
     """Raise ProgrammingError unless the session's client may run a statement."""
     sql = statement.written
     client = context.client
-    if context.gateway.access.may_everything(client):
+    if context.gateway.access.is_unrestricted(client):
         context.may_read_files = True
         return
     if _needs_no_privilege(statement, has_role=bool(client.role)):
@@ -111,26 +111,26 @@ def check(context: Context, statement: Statement) -> None:
     permissions = context.gateway.permissions
     catalog = context.gateway.catalog
     principal = _principal(context)
-    context.may_read_files = principal.may(Right.READ_FILES)
+    context.may_read_files = principal.may(Privilege.READ_FILES)
     is_shared = not context.temporaries and not context.has_own_macros
     if is_shared and permissions.knows(principal.identity, sql, catalog.version):
         return
-    if "$" in sql and _ODD_BLANKS.search(sql) and not _are_in_texts(sql):
-        raise unreadable()  # In a possible dollar quote, DuckDB treats these spaces as letters.
+    if "$" in sql and _UNICODE_SPACES.search(sql) and not _are_in_texts(sql):
+        raise unanalyzable_error()  # In a possible dollar quote, DuckDB treats these spaces as letters.
     shape = shape_of(sql)
     if is_shared and permissions.knows(principal.identity, shape, catalog.version):
         return
     from .kinds import check_statement  # Imported lazily: the embedding program is not checked.
 
     try:
-        is_lasting = check_statement(context, principal, statement, None)
+        is_cacheable = check_statement(context, principal, statement, None)
     except Error as error:
         if error.sqlstate == "42501":
             context.gateway.access.record(
                 client, "refused", sql, error.sqlstate, session=context.connections.transactions.session
             )
         raise
-    if is_lasting and is_shared:
+    if is_cacheable and is_shared:
         # Cache the exact text as well, because prepared statements repeat it.
         permissions.learn(principal.identity, shape, catalog.version)
         permissions.learn(principal.identity, sql, catalog.version)
@@ -150,7 +150,7 @@ def _needs_no_privilege(statement: Statement, *, has_role: bool) -> bool:
 def may_have_policies(context: Context) -> bool:
     """Return whether row-level security may apply to the session's statements."""
     gateway = context.gateway
-    return bool(gateway.catalog.access.row_security) and not gateway.access.may_everything(context.client)
+    return bool(gateway.catalog.access.row_security) and not gateway.access.is_unrestricted(context.client)
 
 
 def hide_values(context: Context, error: IntegrityError) -> None:
@@ -175,33 +175,33 @@ def hide_values(context: Context, error: IntegrityError) -> None:
 def may_read_files(context: Context) -> bool:
     """Return whether the session's client has the privilege to read files, regardless of its current statement."""
     client = context.client
-    if client.protocol == EMBEDDED or context.gateway.access.may_everything(client):
+    if client.protocol == EMBEDDED or context.gateway.access.is_unrestricted(client):
         return True
-    return _principal(context).may(Right.READ_FILES)
+    return _principal(context).may(Privilege.READ_FILES)
 
 
 @contextmanager
-def owning(context: Context, statement: Statement) -> Iterator[None]:
+def assign_ownership(context: Context, statement: Statement) -> Iterator[None]:
     """Make the session's user the owner of any object that the block creates."""
     user = context.client.current_user or NO_USER
     if statement.kind not in CREATE_OBJECT or statement.is_temporary:
         yield
         return
-    before = MAKER.set(user)
+    before = CREATOR_ROLE.set(user)
     try:
         yield
     finally:
-        MAKER.reset(before)
+        CREATOR_ROLE.reset(before)
 
 
 @contextmanager
 def auditing(context: Context, statement: Statement) -> Iterator[None]:
     """Write the statement and the block's outcome to the audit log, if the statement is subject to auditing."""
     is_remote = context.client.protocol != EMBEDDED
-    is_grave = statement.kind is StatementKind.ACCESS or (
+    is_always_audited = statement.kind is StatementKind.ACCESS or (
         statement.kind is StatementKind.ADMIN and statement.object_kind == "ARCHIVE"
     )
-    if not is_grave and not (is_remote and _is_recorded(context, statement)):
+    if not is_always_audited and not (is_remote and _is_audited(context, statement)):
         yield
         return
     outcome = "00000"
@@ -215,13 +215,13 @@ def auditing(context: Context, statement: Statement) -> Iterator[None]:
         context.gateway.access.record(context.client, "statement", statement.text, outcome, session=session)
 
 
-def _is_recorded(context: Context, statement: Statement) -> bool:
+def _is_audited(context: Context, statement: Statement) -> bool:
     """Return whether to audit a remote user's statement, because it uses more than its session and table rows."""
-    if statement.kind in _RECORDED:
+    if statement.kind in _AUDITED:
         return True
     if statement.kind in (StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE):
-        return statement.kind is StatementKind.EXPLAIN and _is_recorded(context, statement.explained)
-    if statement.kind not in _MAY_REACH_OUT:
+        return statement.kind is StatementKind.EXPLAIN and _is_audited(context, statement.explained)
+    if statement.kind not in _AUDITED_IF_EXTERNAL:
         return False
     if statement.kind is StatementKind.SETTING and _reaches_other_sessions(statement.configuration):
         return True
@@ -254,9 +254,9 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
     shape = shape_of(sql)
     if is_shared and permissions.knows(_INSIDE, shape, version):
         return True
-    from .external_access import reaches_out  # Imported lazily: the embedding program is not checked.
+    from .external_access import has_external_access  # Imported lazily: the embedding program is not checked.
 
-    if reaches_out(context, statement.in_words(sql)):
+    if has_external_access(context, statement.with_text(sql)):
         return False
     if is_shared:
         permissions.learn(_INSIDE, shape, version)
@@ -267,7 +267,7 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
 def _principal(context: Context) -> Principal:
     control = context.gateway.access
     if not control.has_users and not context.client.role:
-        return Anybody()
+        return AnonymousPrincipal()
     role = control.current_role(context.client)
     return RolePrincipal(control.rules, role.name, control.allow_files)
 

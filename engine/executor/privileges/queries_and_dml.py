@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
 from ...parser.insert import with_one_row, without_conflict_target
 from ...parser.lexer import matching_parenthesis
-from ...parser.locking import LockTable, without_row_locks
+from ...parser.locks import LockTable, without_row_locks
 from ...parser.show import parse_shown_list
 from ...parser.statement import Statement
 from ...parser.table_lists import truncations
 from ...storage import duck
 from .checker import Checker, in_database
-from .uses import unreadable, uses_of_change, uses_of_merge, uses_of_query
+from .uses import unanalyzable_error, uses_of_dml, uses_of_merge, uses_of_query
 
 
 def query(checker: Checker, statement: Statement) -> None:
@@ -31,9 +31,9 @@ def row_locks(checker: Checker, statement: Statement) -> None:
     bare = without_row_locks(statement.text)
     uses = uses_of_query(checker.connection, bare)
     if bare != statement.text:
-        checker.judge.trace.locks_rows = True
-        uses.updates |= {name for name in uses.reads if checker.judge.is_table(name)}
-    checker.judge.check(uses)
+        checker.object_checker.trace.locks_rows = True
+        uses.updates |= {name for name in uses.reads if checker.object_checker.is_table(name)}
+    checker.object_checker.check(uses)
 
 
 def explain(checker: Checker, statement: Statement) -> None:
@@ -44,46 +44,46 @@ def show_catalog(checker: Checker, statement: Statement) -> None:
     shown = parse_shown_list(statement)
     head = f"FROM {shown.relation}\n"
     query = f"{head}{statement.text[shown.rest_start :]}\n"
-    checker.judge.check(uses_of_query(checker.connection, query, len(head) - shown.rest_start))
+    checker.object_checker.check(uses_of_query(checker.connection, query, len(head) - shown.rest_start))
 
 
 def change(checker: Checker, statement: Statement) -> None:
     # A subquery that locks rows is checked for that when it runs, as a statement of its own.
     sql = without_row_locks(without_conflict_target(statement.text))
-    checker.judge.check(uses_of_change(checker.connection, with_one_row(sql)))
+    checker.object_checker.check(uses_of_dml(checker.connection, with_one_row(sql)))
 
 
 def truncate(checker: Checker, statement: Statement) -> None:
     for text in truncations(statement.text):
-        for name in uses_of_change(checker.connection, text).deletes:
-            checker.judge.check_relation(name, TableRight.TRUNCATE)
+        for name in uses_of_dml(checker.connection, text).deletes:
+            checker.object_checker.check_relation(name, TablePrivilege.TRUNCATE)
             if statement.restarts_identity:
-                checker.judge.owner(RELATION, name)
+                checker.object_checker.owner(RELATION, name)
 
 
 def merge(checker: Checker, statement: Statement) -> None:
     parts = statement.change
     if parts is None:
         duck.parse(checker.connection, statement.text)  # Raise the syntax error, if any.
-        raise unreadable()
-    checker.judge.trace.returns_rows = parts.returning is not None
-    checker.judge.check(uses_of_merge(checker.connection, parts))
+        raise unanalyzable_error()
+    checker.object_checker.trace.returns_rows = parts.returning is not None
+    checker.object_checker.check(uses_of_merge(checker.connection, parts))
 
 
 def copy_from(checker: Checker, statement: Statement) -> None:
-    checker.judge.require(Right.READ_FILES)
+    checker.object_checker.require(Privilege.READ_FILES)
     checker.words(statement.text)
     if statement.target is None:
-        raise unreadable()
-    checker.judge.check_relation(statement.target, TableRight.INSERT)
+        raise unanalyzable_error()
+    checker.object_checker.check_relation(statement.target, TablePrivilege.INSERT)
 
 
 def copy_to(checker: Checker, statement: Statement) -> None:
     sql = statement.text
-    checker.judge.require(Right.WRITE_FILES)
+    checker.object_checker.require(Privilege.WRITE_FILES)
     if (parts := statement.copy_to) is None:
         duck.parse(checker.connection, sql)  # Raise the syntax error, if any.
-        raise unreadable()
+        raise unanalyzable_error()
     if parts.table:
         checker.query(parts.query)
     else:
@@ -99,7 +99,7 @@ def prepared(checker: Checker, statement: Statement) -> None:
         checker.inner(known.sql)  # Under EXPLAIN, the prepared statement would not be checked again.
     if len(rest := list(command.arguments)) > 1:
         if rest[0].text != "(" or matching_parenthesis(rest, 0) != len(rest) - 1:
-            raise unreadable()
+            raise unanalyzable_error()
         # The arguments may be named like those of a function: `EXECUTE q(a := 1)`.
         checker.query(f"SELECT row{command.body}\n")
 
@@ -108,4 +108,4 @@ def lock(checker: Checker, statement: Statement) -> None:
     asked = statement.lock
     if isinstance(asked, LockTable):
         for name in asked.tables:
-            checker.judge.check_relation(in_database(name), TableRight.UPDATE)
+            checker.object_checker.check_relation(in_database(name), TablePrivilege.UPDATE)

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from ...access.principal import FILE_RIGHTS
-from ...access.rights import Right, TableRight
+from ...access.principal import FILE_PRIVILEGES
+from ...access.privileges import Privilege, TablePrivilege
 from ...errors import ProgrammingError
 from .uses import Name
 
 
-def denied(message: str, right: Right | None = None, hint: str = "") -> ProgrammingError:
+def denied(message: str, right: Privilege | None = None, hint: str = "") -> ProgrammingError:
     """Return a permission error (42501). `right` is the system privilege that would have to be granted."""
     grant = "Ask a superuser to do this."
     if right is not None:
         grant = f"Use GRANT {right} ON SYSTEM TO … to grant the privilege."
-    if right in FILE_RIGHTS:
+    if right in FILE_PRIVILEGES:
         grant += " Starting the server with --allow-files grants it to everyone."
     return ProgrammingError(message, sqlstate="42501", hint=hint or grant)
 
 
-def denied_on(name: Name, right: TableRight) -> ProgrammingError:
+def denied_on(name: Name, right: TablePrivilege) -> ProgrammingError:
     """Return the error (42501) for a missing privilege on a table."""
     shown = ".".join(name)
     return ProgrammingError(

@@ -2,23 +2,23 @@
 
 from __future__ import annotations
 
-from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, right_to_call
-from ...access.rights import Right
+from ...access.builtin import LOCAL_SETTINGS, OPERATORS_SETTINGS, privilege_to_call
+from ...access.privileges import Privilege
 from ...access.roles import RELATION
 from ...parser.configuration import Configuration
-from ...parser.resharding import OF_ALTER, OF_TASKS, Request, Verb
+from ...parser.resharding import ALTER_VERBS, TASK_VERBS, Request, Verb
 from ...parser.statement import Statement
 from ...settings import SESSION_SETTINGS
 from ..settings.security_settings import is_security_setting
 from .checker import Checker
 from .refusals import denied
-from .uses import unreadable
+from .uses import unanalyzable_error
 
 
 def setting(checker: Checker, statement: Statement) -> None:
     parsed = statement.configuration
     if parsed.verb in ("INSTALL", "LOAD"):
-        checker.judge.require(Right.LOAD_EXTENSIONS)
+        checker.object_checker.require(Privilege.LOAD_EXTENSIONS)
     elif parsed.verb == "PRAGMA":
         _pragma(checker, parsed)
     elif parsed.verb != "USE":
@@ -38,7 +38,7 @@ def _check_setting(checker: Checker, parsed: Configuration) -> None:
     if name in SESSION_SETTINGS and not is_global and not SESSION_SETTINGS[name].is_global:
         return
     if name in SESSION_SETTINGS or name in OPERATORS_SETTINGS or (name in LOCAL_SETTINGS and is_global):
-        checker.judge.require(Right.OPERATE)
+        checker.object_checker.require(Privilege.OPERATE)
     elif name not in LOCAL_SETTINGS:
         raise denied(f'permission denied to set "{name}"', hint="Only superusers can set it.")
 
@@ -48,21 +48,21 @@ def _pragma(checker: Checker, parsed: Configuration) -> None:
     if parsed.assigns:
         _check_setting(checker, parsed)
     elif name == "force_checkpoint":
-        checker.judge.require(Right.OPERATE)
+        checker.object_checker.require(Privilege.OPERATE)
     else:
-        checker.judge.check_shows_no_values(name)
-        needed = right_to_call(name)
+        checker.object_checker.check_shows_no_values(name)
+        needed = privilege_to_call(name)
         if needed is True:
             raise denied(f"permission denied for PRAGMA {name}", hint="Only superusers can run it.")
-        if isinstance(needed, Right):
-            checker.judge.require(needed)
+        if isinstance(needed, Privilege):
+            checker.object_checker.require(needed)
     checker.words(parsed.value_sql)
 
 
 def operate(checker: Checker, statement: Statement) -> None:
     if statement.verb == "FORCE" and statement.maintenance is None:
-        raise unreadable()  # FORCE INSTALL
-    checker.judge.require(Right.OPERATE)
+        raise unanalyzable_error()  # FORCE INSTALL
+    checker.object_checker.require(Privilege.OPERATE)
     checker.words(statement.text)
 
 
@@ -71,13 +71,13 @@ def _resharding(checker: Checker, request: Request) -> None:
     catalog = checker.context.gateway.catalog
     for expression in request.expressions:
         checker.expressions(expression)
-    if request.verb is Verb.STEP or checker.principal.may(Right.OPERATE):
+    if request.verb is Verb.STEP or checker.principal.may(Privilege.OPERATE):
         return  # A step is checked by its handler.
-    task = catalog.resharding.task(request.numbers[0]) if request.verb in OF_TASKS else None
-    if task is None and (request.verb not in OF_ALTER or request.cascades):
-        checker.judge.require(Right.OPERATE)
+    task = catalog.resharding.task(request.numbers[0]) if request.verb in TASK_VERBS else None
+    if task is None and (request.verb not in ALTER_VERBS or request.cascades):
+        checker.object_checker.require(Privilege.OPERATE)
     for name in [request.table] if task is None else task.names:
-        checker.judge.owner(RELATION, name)
+        checker.object_checker.owner(RELATION, name)
 
 
 def admin(checker: Checker, statement: Statement) -> None:
@@ -93,14 +93,16 @@ def admin(checker: Checker, statement: Statement) -> None:
             hint="If the database has no users, start the server with --allow-files to allow this.",
         )
     if command is not None and command.right is not None:
-        checker.judge.require(command.right)
+        checker.object_checker.require(command.right)
     if command is not None and command.words == ("RESTORE", "TABLE"):
         names = command.grammar.parse(statement.text).names
         if "name" in names and not _is_usual_name(names["name"], names["table"]):
-            checker.judge.require(Right.DEFINE)  # A new name can hide a file, or a name in another schema.
+            checker.object_checker.require(
+                Privilege.DEFINE
+            )  # A new name can hide a file, or a name in another schema.
 
 
 def _is_usual_name(name: tuple[str, ...], table: tuple[str, ...]) -> bool:
     """Return whether a restored table is named `<table>_before`, optionally numbered, in the same schema."""
-    is_beside = len(name) == 1 or name[:-1] == table[:-1]
-    return is_beside and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"
+    is_same_schema = len(name) == 1 or name[:-1] == table[:-1]
+    return is_same_schema and name[-1].lower().rstrip("0123456789") == f"{table[-1].lower()}_before"

@@ -10,19 +10,19 @@ from typing import TYPE_CHECKING
 
 from ...access.native import native_names
 from ...access.principal import RolePrincipal
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import RELATION
-from ...catalog.triggers import TRIGGER, Trigger, kept_name
+from ...catalog.triggers import TRIGGER, Trigger, trigger_catalog_name
 from ...errors import NotSupportedError, ProgrammingError
 from ...parser.classify import StatementKind
-from ...parser.dml import parse_change
+from ...parser.dml import parse_dml
 from ...parser.statement import Statement
 from ...parser.triggers import TriggerParts
 from ...storage import duck
 from .checker import Checker
-from .object_checks import Judge
+from .object_checks import ObjectChecker
 from .refusals import denied
-from .uses import Uses, unreadable, uses_of_change, uses_of_merge
+from .uses import Uses, unanalyzable_error, uses_of_dml, uses_of_merge
 
 if TYPE_CHECKING:
     from ..context import Context
@@ -37,23 +37,23 @@ def define_trigger(checker: Checker, statement: Statement) -> None:
     """Check CREATE TRIGGER or DROP TRIGGER. The user must own the table, and have the privileges for a new body."""
     found = statement.trigger_head
     if found is None:
-        raise unreadable()
+        raise unanalyzable_error()
     name, table = found
-    judge = checker.judge
+    judge = checker.object_checker
     judge.owner(RELATION, table, must_exist=True)
     if statement.kind is StatementKind.DROP:
         return
     parts = statement.trigger
     if parts is None:
-        raise unreadable()
+        raise unanalyzable_error()
     target = None if judge.is_temporary(table) else judge.target(RELATION, table)
     if target is None:
         # DuckDB would fire this trigger itself, so its owner's privileges could not be checked at that time.
         raise denied("must be superuser to manage triggers on temporary tables or in other databases")
-    judge.require(Right.DEFINE)
+    judge.require(Privilege.DEFINE)
     if statement.or_replace:  # The trigger keeps its owner, whose privileges the new body would get.
-        judge.owner(TRIGGER, (target[1], kept_name(name, target[2])), is_made=True)
-    judge.check_lasting(_uses(checker.connection, parts))
+        judge.owner(TRIGGER, (target[1], trigger_catalog_name(name, target[2])), is_made=True)
+    judge.check_stored(_uses(checker.connection, parts))
 
 
 def check_may_fire(context: Context, trigger: Trigger) -> None:
@@ -68,10 +68,12 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
     principal = RolePrincipal(catalog.access, owner)
     if gateway.permissions.knows(principal.identity, text, catalog.version):
         return
-    with gateway.asking(about_rows=False) as connection:
-        judge = Judge(gateway, connection, native_names(), principal, lambda _: Right.MONITOR, lends=True)
+    with gateway.internal_connection(about_rows=False) as connection:
+        judge = ObjectChecker(
+            gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, lends=True
+        )
         try:
-            judge.check_relation(trigger.table[1:], TableRight.SELECT)
+            judge.check_relation(trigger.table[1:], TablePrivilege.SELECT)
             judge.trace.protected.clear()  # The rows of the firing write have already passed the policies.
             judge.check(_uses(connection, trigger.parts))
         except ProgrammingError as error:
@@ -88,8 +90,8 @@ def check_may_fire(context: Context, trigger: Trigger) -> None:
 def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
     """Return what a trigger's body uses, apart from the rows of the write that fires it."""
     body = parts.body_over("SELECT 1", "SELECT 1")
-    merged = parse_change(body) if Statement(body).kind is StatementKind.MERGE else None
-    return uses_of_change(connection, body) if merged is None else uses_of_merge(connection, merged)
+    merged = parse_dml(body) if Statement(body).kind is StatementKind.MERGE else None
+    return uses_of_dml(connection, body) if merged is None else uses_of_merge(connection, merged)
 
 
 def _check_hides_nothing(context: Context, trigger: Trigger) -> None:

@@ -11,11 +11,11 @@ from collections.abc import Sequence
 from dataclasses import field
 from typing import Any
 
-from ...access.rights import TableRight
+from ...access.privileges import TablePrivilege
 from ...access.roles import Object
 from ...errors import ProgrammingError
 from ...lazy import dataclass
-from ...parser.dml import Action, ChangeParts
+from ...parser.dml import Action, DmlParts
 from ...parser.duckdb_tree import name_in, parts_of
 from ...parser.names import folded
 from ...parser.reader import Piece
@@ -63,7 +63,7 @@ class Uses:
     calls: set[Call] = field(default_factory=set)
     inspected: set[Name] = field(default_factory=set)
     """A write reads columns of these targets."""
-    assigned: set[tuple[Name, TableRight, str | None]] = field(default_factory=set)
+    assigned: set[tuple[Name, TablePrivilege, str | None]] = field(default_factory=set)
     """A write gives values to these columns. None stands for all."""
     ctes: set[str] = field(default_factory=set)
     trees: list[Any] = field(default_factory=list)
@@ -74,7 +74,7 @@ class Trace:
     """A `Trace` collects what a role's statement uses, also through views and macros, during its privilege check."""
 
     role: str
-    relations: set[tuple[str, Object, TableRight]] = field(default_factory=set)
+    relations: set[tuple[str, Object, TablePrivilege]] = field(default_factory=set)
     """Each relation is listed with the role as which it is used, and the privilege needed."""
     protected: set[Object] = field(default_factory=set)
     """The policies of these tables apply."""
@@ -95,7 +95,7 @@ def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Use
     return uses
 
 
-def uses_of_change(connection: duck.Connection, sql: str) -> Uses:
+def uses_of_dml(connection: duck.Connection, sql: str) -> Uses:
     """Return what an INSERT, UPDATE, DELETE or TRUNCATE uses."""
     # DuckDB serializes DML only inside a query.
     return uses_of_query(connection, f"{_BEFORE_CHANGE}{sql}\n) SELECT 1", len(_BEFORE_CHANGE))
@@ -106,7 +106,7 @@ def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
     return uses_of_query(connection, f"SELECT\n{sql}\n")
 
 
-def uses_of_merge(connection: duck.Connection, parts: ChangeParts) -> Uses:
+def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
     """Return what a MERGE uses, by analyzing queries built from its clauses."""
     source = "" if parts.source is None else parts.source.text
     looked_at: list[Piece | None] = [parts.condition, parts.returning]
@@ -130,16 +130,16 @@ def uses_of_merge(connection: duck.Connection, parts: ChangeParts) -> Uses:
     for clause in parts.clauses:
         if clause.action is Action.INSERT:
             uses.inserts.add(parts.target)
-            _assign(uses, parts.target, TableRight.INSERT, clause.columns)
+            _assign(uses, parts.target, TablePrivilege.INSERT, clause.columns)
         elif clause.action is Action.UPDATE:
             uses.updates.add(parts.target)
-            _assign(uses, parts.target, TableRight.UPDATE, clause.columns)
+            _assign(uses, parts.target, TablePrivilege.UPDATE, clause.columns)
         elif clause.action is Action.DELETE:
             uses.deletes.add(parts.target)
     return uses
 
 
-def _assign(uses: Uses, table: Name, right: TableRight, columns: Sequence[str] | None) -> None:
+def _assign(uses: Uses, table: Name, right: TablePrivilege, columns: Sequence[str] | None) -> None:
     names: list[str | None] = [name.lower() for name in columns or ()]
     uses.assigned.update((table, right, name) for name in names or [None])
 
@@ -152,14 +152,14 @@ def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
             place = str(found.get("position", ""))
             position = int(place) - before + 1 if place.isdecimal() else 0
             raise ProgrammingError(message, sqlstate="42601", position=position if position > 0 else None)
-        raise unreadable()
+        raise unanalyzable_error()
     statements = found["statements"]
     if len(statements) != 1:
-        raise unreadable()
+        raise unanalyzable_error()
     return list(statements)
 
 
-def unreadable() -> ProgrammingError:
+def unanalyzable_error() -> ProgrammingError:
     """Return the error (42501) for a statement that cannot be analyzed."""
     return ProgrammingError(
         "only superusers can run this statement because the objects that it uses cannot be determined",
@@ -179,7 +179,7 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
         return
     kind = value.get("type")
     if isinstance(kind, str) and kind.endswith("_NODE") and kind not in _NODES:
-        raise unreadable()
+        raise unanalyzable_error()
     target = ""
     match kind:
         case "BASE_TABLE":
@@ -202,7 +202,7 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
             if value.get("function_name"):
                 _call(value, uses, is_table=False)
             elif value.get("class") is None and name_in(value):
-                raise unreadable()
+                raise unanalyzable_error()
     for key, part, seen in parts_of(value, tables):
         uses.ctes |= seen
         if key != target:
@@ -212,15 +212,19 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
 def _insert(value: dict[str, Any], uses: Uses) -> None:
     name = _name(value)
     uses.inserts.add(name)
-    _assign(uses, name, TableRight.INSERT, value.get("columns"))
+    _assign(uses, name, TablePrivilege.INSERT, value.get("columns"))
     conflict = value.get("on_conflict_info") or {}
     if conflict.get("action_type") in ("UPDATE", "REPLACE"):
         uses.updates.add(name)
-        _assign(uses, name, TableRight.UPDATE, (conflict.get("set_info") or value).get("columns"))
-    if name in uses.updates or conflict.get("indexed_columns") or _looks_at_rows(value.get("returning_list")):
+        _assign(uses, name, TablePrivilege.UPDATE, (conflict.get("set_info") or value).get("columns"))
+    if (
+        name in uses.updates
+        or conflict.get("indexed_columns")
+        or _reads_existing_rows(value.get("returning_list"))
+    ):
         uses.inspected.add(name)
     is_renamed = bool((value.get("table_ref") or {}).get("alias"))
-    if value.get("returning_list") or _looks_at_rows(conflict, "" if is_renamed else "excluded"):
+    if value.get("returning_list") or _reads_existing_rows(conflict, "" if is_renamed else "excluded"):
         uses.reads.add(name)
 
 
@@ -236,20 +240,20 @@ def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
         value.get("returning_list"),
     )
     if changes:
-        _assign(uses, name, TableRight.UPDATE, changes.get("columns"))
-    if _looks_at_rows([*looks, changes]):
+        _assign(uses, name, TablePrivilege.UPDATE, changes.get("columns"))
+    if _reads_existing_rows([*looks, changes]):
         uses.inspected.add(name)
-    if any(looks) or _looks_at_rows(changes):
+    if any(looks) or _reads_existing_rows(changes):
         uses.reads.add(name)
 
 
-def _looks_at_rows(part: Any, new: str = "") -> bool:
+def _reads_existing_rows(part: Any, new: str = "") -> bool:
     """Return whether part of a write references columns of existing rows, whose values an error message could leak.
 
     `new` is the name that qualifies the columns of the incoming rows.
     """
     if isinstance(part, list):
-        return any(_looks_at_rows(item, new) for item in part)
+        return any(_reads_existing_rows(item, new) for item in part)
     if not isinstance(part, dict):
         return False
     if part.get("class") == "COLUMN_REF":
@@ -258,12 +262,12 @@ def _looks_at_rows(part: Any, new: str = "") -> bool:
     if receiver and folded(receiver[0]) != new and receiver not in (("main",), ("system", "main")):
         return True
     is_all = part.get("class") in ("STAR", "POSITIONAL_REFERENCE")
-    return is_all or any(_looks_at_rows(item, new) for item in part.values())
+    return is_all or any(_reads_existing_rows(item, new) for item in part.values())
 
 
 def _call(value: dict[str, Any], uses: Uses, *, is_table: bool) -> None:
     if not value.get("function_name"):
-        raise unreadable()
+        raise unanalyzable_error()
     arguments = value.get("arguments") or value.get("children") or []
     uses.calls.add(Call(_name(value), tuple(map(_constant, arguments)), is_table))
 
@@ -279,5 +283,5 @@ def _constant(argument: Any) -> str | None:
 def _name(value: dict[str, Any]) -> Name:
     path = name_in(value)
     if not path or not all(path):
-        raise unreadable()
+        raise unanalyzable_error()
     return path

@@ -15,7 +15,7 @@ from ...gateway.home import HOME
 from ...gateway.shards.definitions import generated_of
 from ...lazy import dataclass
 from ...parser.bodies import bodies
-from ...parser.determinism import GENERATORS, STEADY_FUNCTIONS
+from ...parser.determinism import GENERATORS, STABLE_FUNCTIONS
 from ...parser.duckdb_tree import name_in, parts_of
 from ...parser.names import folded
 from ...storage import duck
@@ -69,7 +69,7 @@ class Reads:
         return self.tables[0].is_distributed
 
 
-class _UnknownError(Exception):
+class _NotCacheableError(Exception):
     """The query has a construct that is not on the allowlist."""
 
 
@@ -83,9 +83,9 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
         walk.text(sql, "main")
         for known in catalog.definitions:
             # DuckDB's own macros, and plans, call functions that the text does not name.
-            if known.kind == "MACRO" and _is_steady(known.key[2]):
+            if known.kind == "MACRO" and _is_deterministic(known.key[2]):
                 walk.definition(known)
-    except _UnknownError as unknown:
+    except _NotCacheableError as unknown:
         return Reads(why_not=str(unknown))
     except RecursionError:
         return Reads(why_not="it is too deeply nested")
@@ -96,12 +96,12 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
     return Reads(tuple(walk.tables.values()), frozenset(walk.names), frozenset(walk.parameters))
 
 
-def _is_steady(function: str) -> bool:
-    return function in STEADY_FUNCTIONS or _OPERATOR.fullmatch(function) is not None
+def _is_deterministic(function: str) -> bool:
+    return function in STABLE_FUNCTIONS or _OPERATOR.fullmatch(function) is not None
 
 
 class _Walk:
-    """This class walks a query and every definition that it uses. Its methods raise `_UnknownError`."""
+    """This class walks a query and every definition that it uses. Its methods raise `_NotCacheableError`."""
 
     def __init__(self, connection: duck.Connection, catalog: Catalog, has_foreign: bool) -> None:
         self.tables: dict[tuple[str, str], Table] = {}
@@ -116,7 +116,7 @@ class _Walk:
         """Walk a query whose unqualified names resolve in `schema` or in `main`."""
         tree = duck.syntax_tree(self._connection, sql)
         if tree["error"] or len(tree["statements"]) != 1:
-            raise _UnknownError("it is not a plain query")
+            raise _NotCacheableError("it is not a plain query")
         self._part(tree["statements"][0], frozenset(), sql.encode(), schema)
 
     def definition(self, known: Definition) -> None:
@@ -126,7 +126,7 @@ class _Walk:
         self._seen.add(known.key)
         found = bodies(known.kind, known.sql)
         if not found:
-            raise _UnknownError(f"it uses {known.name}")
+            raise _NotCacheableError(f"it uses {known.name}")
         for body in found:
             sql = known.sql[body.start : body.end]
             self.text(
@@ -141,14 +141,14 @@ class _Walk:
             return
         kind = part.get("type")
         if part.get("sample"):
-            raise _UnknownError("it takes a sample")
+            raise _NotCacheableError("it takes a sample")
         if "class" in part:
             self._expression(part, schema)
         elif (isinstance(kind, str) and kind not in _OTHER_PARTS) or part.get("at_clause"):
-            raise _UnknownError("it is not a plain query")
+            raise _NotCacheableError("it is not a plain query")
         elif kind == "BASE_TABLE":
             if b"'" in text[part["query_location"] :][: part["query_location_length"]]:
-                raise _UnknownError("it references a table or file by a string")
+                raise _NotCacheableError("it references a table or file by a string")
             name = tuple(map(folded, name_in(part)))
             if len(name) > 1 or name[0] not in ctes:
                 self._relation(name, schema)
@@ -161,15 +161,15 @@ class _Walk:
     def _expression(self, part: dict[str, Any], schema: str) -> None:
         kind = part["class"]
         if kind not in _EXPRESSIONS:
-            raise _UnknownError("it is not a plain query")
+            raise _NotCacheableError("it is not a plain query")
         if kind in ("FUNCTION", "WINDOW"):
             self._call(part, schema, is_source=False)
         elif kind == "PARAMETER":
             self.parameters.add(folded(part["identifier"]))
         elif kind == "COLUMN_REF" and _NO_COLUMN.fullmatch(word := folded(part["column_names"][-1])):
-            raise _UnknownError(f"it references {word}")
+            raise _NotCacheableError(f"it references {word}")
         elif kind == "TYPE" and _ZONED_TIME.search(part["type_name"]):
-            raise _UnknownError("it uses TIME WITH TIME ZONE")
+            raise _NotCacheableError("it uses TIME WITH TIME ZONE")
 
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
         *before, name = tuple(map(folded, name_in(part))) or ("",)
@@ -181,8 +181,8 @@ class _Walk:
         if any(macro.key[1] in _schemas(before, schema) for macro in macros):
             return
         may_be_foreign = self._has_foreign and before not in ([], ["main"], ["system", "main"])
-        if may_be_foreign or not (name in GENERATORS if is_source else _is_steady(name)):
-            raise _UnknownError(f"it calls {name}")
+        if may_be_foreign or not (name in GENERATORS if is_source else _is_deterministic(name)):
+            raise _NotCacheableError(f"it calls {name}")
 
     def _relation(self, name: tuple[str, ...], schema: str) -> None:
         catalog = self._catalog
@@ -190,7 +190,7 @@ class _Walk:
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]
         tables = [table for key in keys if (table := catalog.listed_table(*key)) is not None]
         if not views and not tables:
-            raise _UnknownError(f"{'.'.join(name)} is not a table or view in this database")
+            raise _NotCacheableError(f"{'.'.join(name)} is not a table or view in this database")
         self.names.add(name[-1])
         for view in views:
             self.definition(view)
@@ -199,7 +199,7 @@ class _Walk:
                 continue
             self.tables[table.key] = table
             if any(_ZONED_TIME.search(column.type) for column in table.columns):
-                raise _UnknownError(f"{table.name} has a TIME WITH TIME ZONE column")
+                raise _NotCacheableError(f"{table.name} has a TIME WITH TIME ZONE column")
             for expression in generated_of(self._connection, table):
                 self.text(f"SELECT {expression}", table.key[0])
 

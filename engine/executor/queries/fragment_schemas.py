@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...cache import BoundedCache
-from ...gateway.connections.transport import arrived, can_be_carried, leaving, select_lists
+from ...gateway.connections.transport import decoding_list, encoding_list, is_transferable, select_lists
 from ...gateway.shards.aggregate_states import has_states
 from ...lazy import dataclass
 from ...parser.parameters import parameters_in
@@ -25,7 +25,7 @@ _PLANS = 64
 
 
 @dataclass(frozen=True, slots=True)
-class Form:
+class FragmentSchema:
     """This describes the rows of a fragment.
 
     `schema` is their Arrow schema as they leave the shard, or None if Arrow cannot carry them. `leaving` and `arrived`
@@ -38,13 +38,13 @@ class Form:
     arrived: str
 
 
-Forms = dict[str, Form]
+FragmentSchemas = dict[str, FragmentSchema]
 """This maps the names of one plan's fragments to their schemas."""
 
 
-def form_of(
+def describe_fragment(
     fragment: Fragment, connection: duck.Connection, text: str, parameters: Parameters, *, is_remote: bool
-) -> Form:
+) -> FragmentSchema:
     """Describe a fragment by binding `text`, a query with the same columns. Nothing is run. Raises errors.Error.
 
     `is_remote` means that the rows must cross the network, so it is worth asking DuckDB for the types of their
@@ -55,24 +55,26 @@ def form_of(
         Column(str(row[0]), str(row[1])) for row in duck.rows(connection, f"DESCRIBE {text}", used)
     )
     states, others = dict(fragment.states), [one for one in columns if not has_states([one])]
-    if can_be_carried(columns, states):
-        lists = leaving(columns), arrived(columns, states)
-    elif is_remote and can_be_carried(others, {}):
+    if is_transferable(columns, states):
+        lists = encoding_list(columns), decoding_list(columns, states)
+    elif is_remote and is_transferable(others, {}):
         lists = select_lists(connection, text, columns, used)
     else:
-        return Form(columns, None, leaving(columns), arrived(columns, states))
-    return Form(columns, duck.arrow_schema(connection, f"SELECT {lists[0]} FROM ({text})", used), *lists)
+        return FragmentSchema(columns, None, encoding_list(columns), decoding_list(columns, states))
+    return FragmentSchema(
+        columns, duck.arrow_schema(connection, f"SELECT {lists[0]} FROM ({text})", used), *lists
+    )
 
 
-class KnownForms:
+class FragmentSchemaCache:
     """This class caches the fragment schemas of the plans that one session has run."""
 
     def __init__(self) -> None:
         self._settings_version = -1
-        self._known: BoundedCache[int, tuple[Plan, Forms]] = BoundedCache(_PLANS)
+        self._known: BoundedCache[int, tuple[Plan, FragmentSchemas]] = BoundedCache(_PLANS)
         """The key is the plan's `id`. The entry references the plan, so that the id cannot be reused."""
 
-    def of(self, plan: Plan, settings_version: int) -> Forms:
+    def of(self, plan: Plan, settings_version: int) -> FragmentSchemas:
         """Return the cached fragment schemas of a plan, to which the caller may add more."""
         if settings_version != self._settings_version:
             self._settings_version, self._known = settings_version, BoundedCache(_PLANS)

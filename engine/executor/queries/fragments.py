@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from ...gateway.participants.markers import (
     NUMBERED,
 )
-from ...gateway.results.query_start import Opening, exactly, plainly
+from ...gateway.results.query_start import QueryStart, exactly, plainly
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import projection_sql
 from ...lazy import regex
@@ -20,12 +20,12 @@ from ...node_requests import Hint, LastScans
 from ...parser.isolation import Isolation
 from ...parser.statement import Statement
 from ...storage import duck
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...types import Column
 from ..context import Context
 from ..used_tables import lock_queried
 from .index_scans import run_narrowed
-from .memory import limit_bytes, needs_funnels
+from .memory import limit_bytes, needs_single_stream
 from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 
     from ...catalog.model import Catalog
 
-_OF_BOUND_PLAN = Hint.BOUND | Hint.MOVED_ROWS
+_BOUND_PLAN_HINTS = Hint.BOUND | Hint.MOVED_ROWS
 _QUERY, _CREATE = Statement("SELECT 1"), Statement("CREATE OR REPLACE TEMP TABLE moved AS SELECT 1")
 
 _NAME = '(?:"[^"]*")+'
 _PROJECTION = regex(rf"\(SELECT (true|{_NAME}(?:, {_NAME})*) FROM ({_NAME})\.({_NAME})\)|'[^']*'|{_NAME}")
 """This also matches strings and quoted names, to skip projections inside them. A bound plan has no other quotes."""
-_UNCHANGED_ROWS = regex(rf'CREATE OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{HANDED_IN}"')
+_UNCHANGED_ROWS = regex(rf'CREATE OR REPLACE TEMP TABLE temp\."([^"]*)" AS SELECT \* FROM "{INPUT_ROWS}"')
 _BROADCAST_SHARE = 1 / 16
 """A broadcast reports this fraction of its row count, so that DuckDB makes it the build side of a hash join.
 
@@ -48,12 +48,12 @@ takes twice as long.
 """
 
 
-def recognized(context: Context, statement: Statement) -> Statement:
+def classify_fragment(context: Context, statement: Statement) -> Statement:
     """Return the statement, with its kind preset if it is a fragment of a bound plan, so that it needs no lexing."""
     sql = statement.written
-    if not (hints := context.hints_for(sql)) & _OF_BOUND_PLAN:
+    if not (hints := context.hints_for(sql)) & _BOUND_PLAN_HINTS:
         return statement
-    return (_CREATE if Hint.MOVED_ROWS in hints else _QUERY).in_words(sql)
+    return (_CREATE if Hint.MOVED_ROWS in hints else _QUERY).with_text(sql)
 
 
 def run_fragment(context: Context, sql: str) -> Result | None:
@@ -63,7 +63,7 @@ def run_fragment(context: Context, sql: str) -> Result | None:
     """
     if isinstance(context.request, LastScans):
         return _last_scans(context)
-    if not (hints := context.hints_for(sql)) & _OF_BOUND_PLAN or not _enter_snapshot(context, sql):
+    if not (hints := context.hints_for(sql)) & _BOUND_PLAN_HINTS or not _enter_snapshot(context, sql):
         return None
     context.connections.keep_profile(is_wanted=Hint.PROFILED in hints)
     connection = context.connections.gateway
@@ -76,14 +76,14 @@ def run_fragment(context: Context, sql: str) -> Result | None:
         # The table ends with the snapshot. Tracking it as a temporary table would take four catalog listings.
         ((count,),) = duck.rows(connection, text)
         return _created(count)
-    if needs_funnels(context, sql):
+    if needs_single_stream(context, sql):
         context.connections.keep_profile(is_wanted=False)
         return None
     is_plain = context.wants_arrow == exactly and Hint.PLAIN_TYPES in hints
     context.connections.watch(connection)
 
     def start(query: str) -> Result:
-        opening = Opening(connection, query, wants_arrow=plainly if is_plain else context.wants_arrow)
+        opening = QueryStart(connection, query, wants_arrow=plainly if is_plain else context.wants_arrow)
         opening.run()
         return opening.result()
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from ...catalog.model import Table
-from ...gateway.composed import Composed, in_statement, numbered_from
+from ...gateway.composed import ComposedSql, in_statement, numbered_from
 from ...gateway.results.result import Result
 from ...lazy import regex
 from ...parser.filtered_tables import FilteredTable, filtered_tables
@@ -38,7 +38,7 @@ def run_narrowed(
             position = one.end
     if not pieces:
         return None
-    narrowed = Composed((*pieces, (text[position:], position)))
+    narrowed = ComposedSql((*pieces, (text[position:], position)))
     with numbered_from(sql), in_statement(narrowed):
         result = run(narrowed.sql)
     if all(store.key_maps.is_unchanged(epoch) for store, epoch in zip(stores, epochs, strict=True)):

@@ -3,7 +3,7 @@
 A row is locked by its shard key, as in single-row writes. If the table has no shard key, or Python cannot determine the
 key exactly, all of the table's rows on its shards are locked. No write to a locked row can therefore get through.
 
-The visible columns, the order and the LIMIT are those of the query without the clause. `parser/locking.py` parses the
+The visible columns, the order and the LIMIT are those of the query without the clause. `parser/locks.py` parses the
 clause, and `row_locks.py` runs the query and takes the locks.
 """
 
@@ -14,15 +14,15 @@ from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError, NotSupportedError, ProgrammingError
-from ...gateway.composed import Composed
+from ...gateway.composed import ComposedSql
 from ...gateway.gateway import Gateway
 from ...lazy import dataclass
 from ...parser.fingerprint import number_parameters
 from ...parser.lexer import Kind, Lexeme
-from ...parser.locking import LockingSelect, RowLock, Wait
+from ...parser.locks import LockingSelect, RowLock, Wait
 from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
-from ...sharding import CANNOT_TELL
+from ...sharding import UNDECIDED
 from ...sharding.keys import types_of
 from ...types import Parameters, quote_identifier
 
@@ -81,7 +81,7 @@ class LockTarget:
         values: list[Any] = []
         for key_type, value in zip(types_of(columns), row[self.first :], strict=False):
             known = None if value is None else key_type.coerce(value)
-            if known is CANNOT_TELL:
+            if known is UNDECIDED:
                 return None
             values.append(known)
         return tuple(values)
@@ -95,7 +95,7 @@ class LockingQuery:
     `wanted` is then LIMIT plus OFFSET, and `dropped` is OFFSET. If `wanted` is None, all rows are wanted.
     """
 
-    text: Composed
+    text: ComposedSql
     targets: tuple[LockTarget, ...]
     hidden: int
     wanted: int | None
@@ -116,7 +116,7 @@ def locking_query(gateway: Gateway, locking: LockingSelect, parameters: Paramete
         raise _refused("a statement that cannot be analyzed", first)
     _check_shape(analysis.root, first)
     reader = Reader(text)
-    at = _behind_list(reader, first)
+    at = _select_list_end(reader, first)
     columns: list[str] = []
     targets: list[LockTarget] = []
     for ref, lock in _locked(gateway, analysis, locking.locks):
@@ -232,7 +232,7 @@ def _may_be_missing(root: exp.Expr, ref: TableRef) -> bool:
     return False
 
 
-def _behind_list(reader: Reader, lock: RowLock) -> int:
+def _select_list_end(reader: Reader, lock: RowLock) -> int:
     """Return the lexeme index of the FROM that ends the select list."""
     start = reader.find(0, "SELECT", "FROM")
     at = None if start is None or reader.word(start) == "FROM" else reader.find(start, "FROM")
@@ -241,7 +241,7 @@ def _behind_list(reader: Reader, lock: RowLock) -> int:
     return at
 
 
-_WHOLE = frozenset({"INT", "INTEGER", "BIGINT", "SMALLINT", "INT2", "INT4", "INT8"})
+_INTEGER_TYPES = frozenset({"INT", "INTEGER", "BIGINT", "SMALLINT", "INT2", "INT4", "INT8"})
 """Drivers cast a LIMIT to these types."""
 
 
@@ -261,7 +261,7 @@ def _limits(reader: Reader, parameters: Parameters, lock: RowLock) -> _Limits:
         at = reader.find(0, word)
         if at is None:
             continue
-        last = at + 3 if reader.symbol(at + 2) == "::" and reader.word(at + 3) in _WHOLE else at + 1
+        last = at + 3 if reader.symbol(at + 2) == "::" and reader.word(at + 3) in _INTEGER_TYPES else at + 1
         if last >= reader.end or not _ends_clause(reader, last + 1):
             raise _refused(f"SKIP LOCKED with a {word} that is not a plain number", lock)
         numbers[word] = _number(reader.lexemes[at + 1], parameters, word, lock)
@@ -289,7 +289,7 @@ def _number(lexeme: Lexeme, parameters: Parameters, word: str, lock: RowLock) ->
 
 def _composed(
     text: str, reader: Reader, at: int, columns: Sequence[str], spans: Sequence[tuple[int, int]]
-) -> Composed:
+) -> ComposedSql:
     """Return the text with `columns` inserted before the lexeme at index `at`, and with `spans` removed."""
     cut = reader.lexemes[at].start
     separator = "" if reader.symbol(at - 1) == "," else ", "
@@ -301,7 +301,7 @@ def _composed(
     for start, stop in spans:
         pieces.append((text[cut:start], cut))
         cut = stop
-    return Composed((*pieces, (text[cut:end], cut)))
+    return ComposedSql((*pieces, (text[cut:end], cut)))
 
 
 def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:

@@ -19,14 +19,14 @@ from typing import TYPE_CHECKING
 
 from ...cache import BoundedCache
 from ...errors import Error, OperationalError, ProgrammingError, QueryCanceledError
-from ...gateway.connections.reach import reached
-from ...gateway.results.query_start import Opening
+from ...gateway.connections.referenced_names import reachable_tables
+from ...gateway.results.query_start import QueryStart
 from ...gateway.shards.binding import rows_name
 from ...node_requests import Hint
 from ...parser.fingerprint import fingerprint, number_parameters
 from ...parser.parameters import parameters_in
-from ...parser.sequences import draws
-from ...planner.spreading import bytes_read
+from ...parser.sequences import may_advance_sequence
+from ...planner.replica_scan_cost import bytes_read
 from ...storage import duck
 from ...storage.error_monitor import OUT_OF_MEMORY
 from ...types import Parameters, quote_identifier
@@ -39,14 +39,17 @@ if TYPE_CHECKING:
     from ...planner.plan import Plan
     from ..context import Context
 
-_FITTING = 8
+_OVERHEAD_FACTOR = 8
 """If the memory limit exceeds a query's input by this factor, the input fits with all of DuckDB's per-row overhead."""
-_UNDERRATED = 5
+_UNDERESTIMATE_FACTOR = 5
 """DuckDB assumes that a filter passes a fifth of the rows, but it may pass all of them."""
 _SHAPES = 1024
 _TEMPORARY_VIEWS = "SELECT view_name FROM system.main.duckdb_views() WHERE database_name = 'temp'"
 
-_FUNNEL = "WITH shards AS MATERIALIZED (FROM {rows}) SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
+_SINGLE_STREAM = (
+    "WITH shards AS MATERIALIZED (FROM {rows})"
+    " SELECT shards.* FROM shards, (SELECT system.main.unnest([true]))"
+)
 """The rows of such a CTE are streamed.
 
 DuckDB pushes them directly into their consumer, branch by branch, unless an operator prevents that. Then they pass
@@ -59,7 +62,7 @@ def limit_bytes(connections: SessionConnections) -> int | None:
     return connections.transactions.shared.memory.limit_bytes
 
 
-def run_in_room(
+def run_within_memory(
     context: Context, plan: Plan, sql: str, parameters: Parameters, run_plan: Callable[[], Result]
 ) -> Result:
     """Start a query by its plan, or with single-stream scans if memory is expected or found to be short.
@@ -78,9 +81,9 @@ def run_in_room(
     is_final = (
         connections.snapshots.is_held
         or bool(context.borrowed)
-        or (bool(gateway.catalog.sequences) and draws(sql))
+        or (bool(gateway.catalog.sequences) and may_advance_sequence(sql))
     )
-    if not gateway.shared(_Room).is_short(connections, sql, parameters, read, is_final=is_final):
+    if not gateway.shared(_ShortagePredictor).is_short(connections, sql, parameters, read, is_final=is_final):
         try:
             return run_plan()
         except QueryCanceledError:
@@ -88,22 +91,22 @@ def run_in_room(
         except OperationalError as error:
             if error.sqlstate != OUT_OF_MEMORY or is_final or not _sharded_tables(gateway, sql):
                 raise
-    return _run_funnelled(context, sql, parameters)
+    return _run_single_stream(context, sql, parameters)
 
 
 def _reads_moved_rows(context: Context, sql: str) -> bool:
     return Hint.PLANNED in context.request.hints and 'temp."move_' in sql
 
 
-def needs_funnels(context: Context, sql: str) -> bool:
+def needs_single_stream(context: Context, sql: str) -> bool:
     """Return whether a fragment on a held snapshot needs single-stream scans. Raises errors.Error."""
     gateway = context.gateway
     read = 0 if _reads_moved_rows(context, sql) else _bytes_in(gateway, _sharded_tables(gateway, sql))
-    return gateway.shared(_Room).is_short(context.connections, sql, None, read, is_final=True)
+    return gateway.shared(_ShortagePredictor).is_short(context.connections, sql, None, read, is_final=True)
 
 
 @contextmanager
-def room_for(
+def single_stream_scans_for(
     gateway: Gateway, connections: SessionConnections, query: str, parameters: Parameters
 ) -> Iterator[None]:
     """Provide single-stream scans, if a query is expected to need them, while the block runs it on the gateway.
@@ -113,39 +116,39 @@ def room_for(
     if not (tables := _sharded_tables(gateway, query)):
         yield
         return
-    with closing(_Funnels(connections.gateway, tables)) as funnels:
+    with closing(_SingleStreamViews(connections.gateway, tables)) as views:
         text, read = number_parameters(query), _bytes_in(gateway, tables)
-        if gateway.shared(_Room).is_short(
+        if gateway.shared(_ShortagePredictor).is_short(
             connections, text, parameters_in(text, parameters), read, is_final=True
         ):
-            funnels.open()
+            views.open()
         yield
 
 
-def _run_funnelled(context: Context, sql: str, parameters: Parameters) -> Result:
+def _run_single_stream(context: Context, sql: str, parameters: Parameters) -> Result:
     """Run the user's original SQL over the gateway's views, with single-stream scans."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     context.connections.watch(connection)
     context.execution.measure = None  # The SQL that runs is not the plan's.
     # Include single-shard tables: these views also act as the barrier that a plan puts on scans below a FULL JOIN.
     catalog = context.gateway.catalog
-    funnels = _Funnels(connection, reached(sql, catalog, catalog.ready_tables()))
-    opening = Opening(connection, sql, parameters, wants_arrow=context.wants_arrow)
+    views = _SingleStreamViews(connection, reachable_tables(sql, catalog, catalog.ready_tables()))
+    opening = QueryStart(connection, sql, parameters, wants_arrow=context.wants_arrow)
 
     def give_up() -> None:
         opening.give_up()
-        funnels.close()
+        views.close()
 
     def run() -> None:
         try:
-            funnels.open()
+            views.open()
             opening.run()
         except BaseException:
             give_up()
             raise
 
     def close() -> None:
-        funnels.close()
+        views.close()
         snapshots.end_reading(connection)
 
     snapshots.read_together(list(context.gateway.transactions.stores), run, give_up=give_up)
@@ -156,7 +159,7 @@ def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
     """Return the tables with several shards that the SQL may read."""
     catalog = gateway.catalog
     tables = [table for table in catalog.ready_tables() if table.strategy.shard_count > 1]
-    return reached(sql, catalog, tables)
+    return reachable_tables(sql, catalog, tables)
 
 
 def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
@@ -173,7 +176,7 @@ def _bytes_of(gateway: Gateway, table: Table, shard: int) -> int:
         return 0
 
 
-class _Room:
+class _ShortagePredictor:
     """This class predicts memory shortages for the queries of all sessions of a database. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
@@ -191,31 +194,33 @@ class _Room:
         although it is usually far too high.
         """
         limit = limit_bytes(connections)
-        if limit is None or read * _FITTING < limit:
+        if limit is None or read * _OVERHEAD_FACTOR < limit:
             return False
         # Other values may need more memory, so only retryable queries share an entry by shape.
         query = hash((sql, repr(parameters))) if is_final else (fingerprint(sql) or (sql,))[0]
         key = (query, limit, read.bit_length())
         if key in self._fitting:
             return False
-        from .memory_estimate import kept_bytes  # Imported lazily: most databases have enough memory.
+        from .memory_estimate import (
+            estimate_memory_bytes,
+        )  # Imported lazily: most databases have enough memory.
 
         try:
             # Use a separate connection, where invalid SQL aborts no transaction.
             with connections.reader(None) as connection:
-                kept = kept_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
+                kept = estimate_memory_bytes(self._gateway, connection, sql, parameters, with_groups=is_final)
         except QueryCanceledError:
             # Regardless of its SQLSTATE, since an ignored cancellation is not repeated.
             raise
         except Error:
             return False  # The query is invalid, or uses objects that only the session has.
-        if kept > limit // (2 * _UNDERRATED if is_final else 2):
+        if kept > limit // (2 * _UNDERESTIMATE_FACTOR if is_final else 2):
             return True
         self._fitting[key] = None
         return False
 
 
-class _Funnels:
+class _SingleStreamViews:
     """These temporary views shadow the tables' row views with single-stream scans, for one gateway statement.
 
     They must be closed in the DuckDB transaction in which they were opened.
@@ -232,9 +237,9 @@ class _Funnels:
         for table in self._tables:
             if rows_name(table) not in taken:
                 name = quote_identifier(rows_name(table))
-                funnel = _FUNNEL.format(rows=f"memory.{quote_identifier(table.schema)}.{name}")
+                scan = _SINGLE_STREAM.format(rows=f"memory.{quote_identifier(table.schema)}.{name}")
                 self._made.append(name)
-                duck.execute(self._connection, f"CREATE TEMP VIEW {name} AS {funnel}")
+                duck.execute(self._connection, f"CREATE TEMP VIEW {name} AS {scan}")
 
     def close(self) -> None:
         """Drop the views, unless they have ended with their transaction or connection. This is idempotent."""

@@ -23,10 +23,10 @@ _Operator: TypeAlias = Mapping[str, Any]
 _ROW_BYTES = 32
 """A sort or hash table has this much overhead per row."""
 _VALUE_BYTES = 8
-_OF_ANY_LENGTH = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM|STRUCT|MAP|UNION|VARIANT|.*\[")
+_VARIABLE_LENGTH = re.compile(r"VARCHAR|BLOB|BIT|JSON|BIGNUM|STRUCT|MAP|UNION|VARIANT|.*\[")
 
 
-def kept_bytes(
+def estimate_memory_bytes(
     gateway: Gateway, connection: duck.Connection, sql: str, parameters: Parameters, *, with_groups: bool
 ) -> int:
     """Estimate the bytes that a query's sorts, windows and joins hold in memory. Raises errors.Error.
@@ -37,10 +37,10 @@ def kept_bytes(
     tables = {table.name: table for table in gateway.catalog.ready_tables()}
 
     def scanned_bytes(scan: _Operator) -> float:
-        told = scan["extra_info"]
-        columns = told.get("Projections") or []
+        info = scan["extra_info"]
+        columns = info.get("Projections") or []
         names = [columns] if isinstance(columns, str) else columns
-        table = tables.get(told.get("Table", "").rpartition(".")[2].strip('"'))
+        table = tables.get(info.get("Table", "").rpartition(".")[2].strip('"'))
         lengths = {} if table is None else _lengths(gateway, table)
         return sum(_VALUE_BYTES + lengths.get(name, 0.0) for name in names)
 
@@ -48,13 +48,13 @@ def kept_bytes(
         sum(
             _rows(kept) * (_ROW_BYTES + _width(kept, scanned_bytes))
             for root in json.loads(plans.get("physical_plan", "[]"))
-            for kept in _kept(root)
+            for kept in _materialized(root)
             if with_groups or not _has_groups(kept)
         )
     )
 
 
-def _kept(operator: _Operator) -> Iterator[_Operator]:
+def _materialized(operator: _Operator) -> Iterator[_Operator]:
     """Yield the operators of a subtree whose rows are held in memory."""
     name, children = operator["name"], operator["children"]
     if name in ("ORDER_BY", "WINDOW", "HASH_GROUP_BY"):
@@ -62,7 +62,7 @@ def _kept(operator: _Operator) -> Iterator[_Operator]:
     elif name.endswith("JOIN") and children:
         yield children[-1]
     for child in children:
-        yield from _kept(child)
+        yield from _materialized(child)
 
 
 def _has_groups(operator: _Operator) -> bool:
@@ -87,6 +87,6 @@ def _width(operator: _Operator, scanned_bytes: Callable[[_Operator], float]) -> 
 
 def _lengths(gateway: Gateway, table: Table) -> dict[str, float]:
     """Estimate the bytes per row of each variable-length column, as an equal share of their total."""
-    names = [column.name for column in table.columns if _OF_ANY_LENGTH.match(column.type)]
+    names = [column.name for column in table.columns if _VARIABLE_LENGTH.match(column.type)]
     rest = gateway.statistics.bytes_of(table, 1) - _VALUE_BYTES * (len(table.columns) - len(names))
     return {name: max(0, rest) / len(names) for name in names}

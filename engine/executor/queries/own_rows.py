@@ -14,13 +14,13 @@ from ..context import Context
 
 
 @contextmanager
-def changing_own(context: Context) -> Iterator[None]:
+def own_writes_overlay(context: Context) -> Iterator[None]:
     """Provide the overlay of the transaction's own writes (`SessionTransactions.own`) while the block runs."""
     transactions = context.connections.transactions
     if transactions.own is not None or transactions.explicit is None or not transactions.writers():
         yield
         return
-    context.connections.snapshots.look_together()
+    context.connections.snapshots.sync_with_writers()
     overlay = transactions.overlay(
         context.gateway, has_own_names=context.has_own_state, is_collated=context.collations.has
     )
@@ -33,13 +33,13 @@ def changing_own(context: Context) -> Iterator[None]:
         context.connections.snapshots.end_reading()
 
 
-def seeing_own(context: Context, sql: str, run: Callable[[], Result]) -> Result:
+def run_with_own_writes(context: Context, sql: str, run: Callable[[], Result]) -> Result:
     """Call `run` while the gateway's views that `sql` reads include the transaction's writes. Raises errors.Error."""
     transactions = context.connections.transactions
     if transactions.explicit is None or not transactions.writers():
         return run()
-    with changing_own(context):
-        transactions.show_own(sql)
+    with own_writes_overlay(context):
+        transactions.overlay_own_writes(sql)
         result = run()
         if not result.keep(BATCH_ROWS):
             result.move(context.gateway.scratch.path)

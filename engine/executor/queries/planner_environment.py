@@ -13,7 +13,7 @@ from typing import Any
 from ...cache import BoundedCache
 from ...catalog.model import Catalog, Table
 from ...errors import Error, QueryCanceledError
-from ...gateway.connections.reach import reached, sayer
+from ...gateway.connections.referenced_names import name_matcher, reachable_tables
 from ...gateway.gateway import Gateway
 from ...gateway.shards import stub_tables
 from ...gateway.shards.binding import view_name
@@ -35,7 +35,7 @@ _MOST_TYPES = 4096
 _MOST_PIVOT_COLUMNS = 64
 """DuckDB exports a plan with 100 pivot columns in 1.6 s, and needs minutes for 1,000."""
 _CLOCK_CALL = re.compile(rf'main\."?({"|".join(CLOCKS)})"?\(\)')
-_OF_THE_SESSION = (
+_SESSION_DEPENDENT = (
     *("current_time", "current_timestamp", "localtime", "localtimestamp", "ago", "tomorrow", "yesterday"),
     *("current_user", "current_role", "current_catalog", "session_user", "user", "pg_postmaster_start_time"),
 )
@@ -141,7 +141,7 @@ class SessionEnvironment:
     def _asking(self) -> Iterator[duck.Connection]:
         """Yield a connection for binding, and turn errors other than cancellation into UnsupportedError."""
         try:
-            with self._context.connections.trying() as connection:
+            with self._context.connections.probe_connection() as connection:
                 yield connection
         except QueryCanceledError:
             raise
@@ -170,15 +170,15 @@ def local_exchanges(context: Context, sql: str, *, on_replicas: bool) -> Exchang
     catalog = gateway.catalog
     environment = SessionEnvironment(context, catalog, max(shards) + 1, [sql])
     return Exchanges(
-        environment, Samples(context, reached(sql, catalog, catalog.ready_tables())), accepts=accepts
+        environment, Samples(context, reachable_tables(sql, catalog, catalog.ready_tables())), accepts=accepts
     )
 
 
-def binds_the_same(context: Context, sql: str) -> bool:
+def has_stable_binding(context: Context, sql: str) -> bool:
     """Return whether a query's bound plan depends only on the catalog, the settings and its parameters."""
-    says = sayer(sql, context.gateway.catalog)
+    says = name_matcher(sql, context.gateway.catalog)
     varying = (name for name, function in context.binder.functions().items() if not function.consistent)
-    return not any(map(says, (*varying, *_OF_THE_SESSION)))
+    return not any(map(says, (*varying, *_SESSION_DEPENDENT)))
 
 
 def _literal(connection: duck.Connection, call: str) -> tuple[str, str]:

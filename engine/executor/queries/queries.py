@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 from ...admin.system_tables.population import fill_system_tables
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import DataError, Error, IntegrityError, ProgrammingError
-from ...gateway import listing
+from ...gateway import table_inspection
 from ...gateway.composed import at_position
-from ...gateway.connections.reach import reached
+from ...gateway.connections.referenced_names import reachable_tables
 from ...gateway.described_keys import with_key_marks
-from ...gateway.results.query_start import Always, Opening
+from ...gateway.results.query_start import Always, QueryStart
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql
 from ...node_requests import Hint
@@ -31,9 +31,9 @@ from ..context import Context
 from ..used_tables import lock_queried
 from .cardinality_feedback import learn_from_run
 from .index_scans import run_narrowed
-from .memory import run_in_room
-from .own_rows import seeing_own
-from .readers import spread_of
+from .memory import run_within_memory
+from .own_rows import run_with_own_writes
+from .readers import choose_readers
 from .row_numbers import with_rowids
 
 if TYPE_CHECKING:
@@ -42,7 +42,7 @@ if TYPE_CHECKING:
     from ...gateway.connections.overlay import Overlay
     from ...planner.plan import Plan
     from ...planner.planner import Planned
-    from .replica_scan import Spread
+    from .replica_scan import ReplicaScan
 
 
 def run_query(context: Context, statement: Statement, parameters: Parameters) -> Result:
@@ -50,7 +50,7 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     connection = context.connections.gateway
-    listed = listing.listing_sql(context.gateway, sql)
+    listed = table_inspection.inspection_sql(context.gateway, sql)
     if listed is None and not context.temporaries:
         listed = with_key_marks(context.gateway, context.connections, sql, parameters)
     if listed is not None:
@@ -64,14 +64,14 @@ def run_query(context: Context, statement: Statement, parameters: Parameters) ->
         with at_position(None):
             return _run_numbered(context, sql, text, parameters)
     if transaction is not None:
-        return _run_within(context, transaction, sql, parameters)
+        return _run_in_transaction(context, transaction, sql, parameters)
     made = plan(context, sql, parameters)
-    _note(context, made, sql)
+    _record_plan(context, made, sql)
     result = _run(context, made, sql, parameters)
     if not context.gateway.versions.unchanged(made.left_out):
         # A shard was pruned by statistics from before a write that the other shards may already show.
         result.close()
-        result = _run(context, plan_anew(context, sql, parameters, prune=False), sql, parameters)
+        result = _run(context, plan_uncached(context, sql, parameters, prune=False), sql, parameters)
     return result
 
 
@@ -82,7 +82,7 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
     transactions = context.connections.transactions
     lock_queried(context, sql)
     made = over_views(text, context.gateway.catalog.version, "it references rowid")
-    _note(context, made, text)
+    _record_plan(context, made, text)
     if transactions.explicit is not None and transactions.explicit.isolation is Isolation.SERIALIZABLE:
         transactions.lock_read(_tables_read(context, made, text))
     if not transactions.writers():
@@ -92,25 +92,27 @@ def _run_numbered(context: Context, sql: str, text: str, parameters: Parameters)
         own = with_rowids(context, sql)
         return stream(context, context.connections.gateway, own, parameters)
 
-    return seeing_own(context, sql, run)
+    return run_with_own_writes(context, sql, run)
 
 
-def _run_within(context: Context, transaction: Transaction, sql: str, parameters: Parameters) -> Result:
+def _run_in_transaction(
+    context: Context, transaction: Transaction, sql: str, parameters: Parameters
+) -> Result:
     """Run a query in an explicit transaction, without pruning shards by statistics of committed rows."""
     transactions = context.connections.transactions
     lock_queried(context, sql)
     made = _checked(context, transaction, _plan_within(context, sql, parameters), sql, parameters)
-    _note(context, made, sql)
+    _record_plan(context, made, sql)
     if transaction.isolation is Isolation.SERIALIZABLE:
         transactions.lock_read(_tables_read(context, made, sql))
     if not transactions.writers() or not _tables_read(context, made, sql):
         return _run(context, made, sql, parameters)
     if made.tier is Tier.ROUTE:
-        if _sees_itself(context, made, sql):
+        if _sees_own_writes(context, made, sql):
             return _run(context, made, sql, parameters)
         split = _planned(context, sql, parameters, prune=False, without=Tier.ROUTE).plan
         made = _checked(context, transaction, split, sql, parameters)
-    return _run_over(context, made, sql, parameters)
+    return _run_over_writes(context, made, sql, parameters)
 
 
 def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
@@ -119,7 +121,7 @@ def _plan_within(context: Context, sql: str, parameters: Parameters) -> Plan:
         made = plan(context, sql, parameters)
         if not made.left_out:
             return made
-    return plan_anew(context, sql, parameters, prune=False)
+    return plan_uncached(context, sql, parameters, prune=False)
 
 
 def _checked(
@@ -142,7 +144,7 @@ def _checked(
     return over_views(sql, plan.catalog_version, "DuckDB does not accept the rewritten query")
 
 
-def _note(context: Context, plan: Plan, sql: str) -> None:
+def _record_plan(context: Context, plan: Plan, sql: str) -> None:
     """Record a query's plan for monitoring."""
     execution = context.execution
     execution.plan, execution.tier, execution.shards = plan, plan.tier, shards_read(context, plan, sql)
@@ -157,7 +159,7 @@ def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, in
         tables = catalog.ready_tables()
         routes = [
             (table, tuple(range(table.strategy.shard_count)))
-            for table in (tables if context.has_own_state else reached(sql, catalog, tables))
+            for table in (tables if context.has_own_state else reachable_tables(sql, catalog, tables))
         ]
     return [
         (table, table.placements[0 if table.is_reference else shard])
@@ -187,13 +189,13 @@ def shards_read(context: Context, plan: Plan, sql: str) -> set[int]:
     return read | plan.places() if plan.is_bound else read
 
 
-def _sees_itself(context: Context, plan: Plan, sql: str) -> bool:
+def _sees_own_writes(context: Context, plan: Plan, sql: str) -> bool:
     """Return whether the routed shard's connection sees all of the transaction's writes that the query may read."""
     written = set(context.connections.transactions.writers())
     return not written & (shards_read(context, plan, sql) - {plan.shard})
 
 
-def _run_over(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+def _run_over_writes(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
     """Run a query that may read several shards, of which the transaction has written some."""
     snapshots = context.connections.snapshots
     shards = shards_read(context, plan, sql)
@@ -202,7 +204,7 @@ def _run_over(context: Context, plan: Plan, sql: str, parameters: Parameters) ->
             return _start_over(context, shards, lambda overlay: overlay.bind(plan, sql, parameters), plan)
     except (ProgrammingError, DataError, IntegrityError) as error:
         if snapshots.is_held:
-            raise _as_judged(context, sql, parameters, error) from None
+            raise _original_error(context, sql, parameters, error) from None
         try:
             return _start_over(
                 context, shards, lambda overlay: overlay.over_views(sql, parameters), None, sql
@@ -230,7 +232,7 @@ def _start_over(
         overlay.close()
         context.connections.snapshots.end_reading(connection)
 
-    openings: list[Opening] = []
+    openings: list[QueryStart] = []
 
     def run() -> None:
         openings.append(_opening(context, connection, *bind(overlay), plan=plan))
@@ -281,7 +283,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
         if (
             transaction.has_written
             or not _may_route(transaction)
-            or not transaction.isolation.sees_anew
+            or not transaction.isolation.has_statement_snapshots
             or transactions.snapshots.is_held
         ):
             return None
@@ -313,7 +315,7 @@ def _start_on(context: Context, shard: int, filters: Filters, parameters: Parame
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
     asks = isinstance(context.wants_arrow, Always | Texts) or hash(sql) in context.rerun_for_arrow
     wants = context.wants_arrow if asks else None
-    opening = Opening(connection, sql, parameters, parsed, wants)
+    opening = QueryStart(connection, sql, parameters, parsed, wants)
     opening.run(is_quick=True)
     return opening.result(text=sql)
 
@@ -371,11 +373,11 @@ def plan(context: Context, sql: str, parameters: Parameters) -> Plan:
         return known
     planned = _planned(context, sql, parameters)
     if key is not None and not planned.plan.provisional:
-        context.plans.keep_plan(key, parameters, planned)
+        context.plans.store_plan(key, parameters, planned)
     return planned.plan
 
 
-def plan_anew(context: Context, sql: str, parameters: Parameters, *, prune: bool = True) -> Plan:
+def plan_uncached(context: Context, sql: str, parameters: Parameters, *, prune: bool = True) -> Plan:
     """Plan a query without consulting the cache.
 
     With `prune`, statistics may exclude shards. Such a plan is valid only while those shards are unchanged.
@@ -424,13 +426,13 @@ def _planned(
 
 def shared_plan(
     context: Context, plan: Plan, sql: str, parameters: Parameters
-) -> tuple[Plan, Spread | None, str | None]:
-    """Decide which nodes read the shards of this statement's plan. The result is that of `spread_of`."""
+) -> tuple[Plan, ReplicaScan | None, str | None]:
+    """Decide which nodes read the shards of this statement's plan. The result is that of `choose_readers`."""
 
     def split() -> Plan:
         return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
 
-    return spread_of(context, plan, lambda found: shards_read(context, found, sql), split)
+    return choose_readers(context, plan, lambda found: shards_read(context, found, sql), split)
 
 
 def stream(context: Context, connection: duck.Connection, sql: str, parameters: Parameters) -> Result:
@@ -460,7 +462,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
         with at_position(None):
             plan, spread, _ = shared_plan(context, plan, sql, parameters)
             if spread is None and (context.binding != "streamed" or not plan.fragments()):
-                return run_in_room(
+                return run_within_memory(
                     context,
                     plan,
                     sql,
@@ -486,7 +488,7 @@ def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Resu
     except (ProgrammingError, DataError, IntegrityError) as error:
         if plan.tier is Tier.ROUTE and not isinstance(error, ProgrammingError):
             raise
-        return _as_written(context, sql, parameters, error)
+        return _run_original(context, sql, parameters, error)
 
 
 def _run_overlaid(
@@ -544,17 +546,17 @@ def _opening(
     parameters: Parameters,
     parsed: duck.Statement | None = None,
     plan: Plan | None = None,
-) -> Opening:
+) -> QueryStart:
     """Prepare a query that the session is about to run. `plan` provides the column names."""
     names = None if plan is None else plan.names
-    return Opening(connection, sql, parameters, parsed, context.wants_arrow, names)
+    return QueryStart(connection, sql, parameters, parsed, context.wants_arrow, names)
 
 
-def _as_written(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:
+def _run_original(context: Context, sql: str, parameters: Parameters, error: Error) -> Result:
     """Fall back to the user's original SQL, which either runs or fails with the right message and position."""
     snapshots = context.connections.snapshots
     if snapshots.is_held:
-        raise _as_judged(context, sql, parameters, error) from None
+        raise _original_error(context, sql, parameters, error) from None
     snapshots.end_reading()
     context.execution.measure = None  # The SQL that runs is not the plan's.
     return _run_over_views(context, sql, parameters)
@@ -568,7 +570,7 @@ def _run_over_views(context: Context, sql: str, parameters: Parameters, filters:
     return opening.result(text=sql, on_close=partial(snapshots.end_reading, connection))
 
 
-def _as_judged(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:
+def _original_error(context: Context, sql: str, parameters: Parameters, error: Error) -> Error:
     """Return DuckDB's bind error for the original SQL, or else `error`, which has aborted the transaction."""
     with context.connections.reader(None) as connection:
         try:

@@ -1,7 +1,7 @@
 """This module decides which other nodes of the cluster, if any, read shards for a query.
 
-Without a cluster, or with the `attached` binding, this costs nothing. `planner/spreading.py` estimates whether it pays
-off, and `replica_scan.py` executes it.
+Without a cluster, or with the `attached` binding, this costs nothing. `planner/replica_scan_cost.py` estimates whether
+it pays off, and `replica_scan.py` executes it.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from ..context import Context
 
 if TYPE_CHECKING:
     from ...planner.plan import Plan
-    from .replica_scan import Spread
+    from .replica_scan import ReplicaScan
 
 NODES = "nodes"
 AUTO = "auto"
@@ -24,9 +24,9 @@ AUTO = "auto"
 _turns = itertools.count()
 
 
-def spread_of(
+def choose_readers(
     context: Context, plan: Plan, numbers_of: Callable[[Plan], Collection[int]], split: Callable[[], Plan]
-) -> tuple[Plan, Spread | None, str | None]:
+) -> tuple[Plan, ReplicaScan | None, str | None]:
     """Return the plan to run, the assignment of its shards to nodes, and the reason for that decision.
 
     The assignment is None if this node reads alone, and the reason is None if there was no choice. `numbers_of` returns
@@ -42,9 +42,9 @@ def spread_of(
         or context.connections.snapshots.is_held
     ):
         return plan, None, "the transaction uses its own snapshot"
-    from ...planner.balancing import deal
-    from ...planner.spreading import bytes_read, travels, why_small
-    from .replica_scan import Spread
+    from ...planner.load_balancer import assign_readers
+    from ...planner.replica_scan_cost import bytes_read, transfers_most_rows, why_small
+    from .replica_scan import ReplicaScan
 
     read = bytes_read(plan, context.gateway.statistics.recent_bytes) if is_auto else 0
     if is_auto and (why := why_small(read)) is not None:
@@ -57,11 +57,11 @@ def spread_of(
     if is_auto and (why := why_small(read, here.threads)) is not None:
         return plan, None, why
     shared = split()
-    if is_auto and travels(shared):
+    if is_auto and transfers_most_rows(shared):
         return plan, None, "its rows would have to be sent between nodes"
     shards = sorted(set(numbers_of(shared)) - {REFERENCE_SHARD})
     if not shards:
         return plan, None, "every node has the reference tables"
     readers = [here, *others]
-    dealt = deal(balancer, shards, readers, next(_turns))
-    return shared, Spread(cluster.reads, readers, dealt), f"assigned by {balancer}"
+    assignment = assign_readers(balancer, shards, readers, next(_turns))
+    return shared, ReplicaScan(cluster.reads, readers, assignment), f"assigned by {balancer}"

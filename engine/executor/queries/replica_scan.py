@@ -4,8 +4,8 @@ Every node has all shards, so any node can run a fragment on any shard, includin
 also has snapshots of all shards, and reads whatever another node fails to read. All parts see the same commits. The
 loss of a node is transparent, unless some of its rows have already been consumed.
 
-`planner/spreading.py` decides whether this pays off, `streamed_binding.py` merges the rows, and `replica_snapshots.py`
-manages the snapshots of the other nodes.
+`planner/replica_scan_cost.py` decides whether this pays off, `streamed_binding.py` merges the rows, and
+`replica_snapshots.py` manages the snapshots of the other nodes.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from ...gateway.services.cluster import SharedReads
 from ...gateway.shards.binding import attached_text
 from ...lazy import dataclass
 from ...node_requests import LastScans
-from ...planner.balancing import Reader
+from ...planner.load_balancer import Reader
 from ...storage import duck
 from ...storage.operations import Operation, encode
 from ...types import Parameters
@@ -39,20 +39,20 @@ log = logging.getLogger("duckraft.reading")
 MARK_S = 2.0
 """The nodes have this long to reach the snapshot marker in the Raft log."""
 
-_CANNOT = frozenset({"08001", "08006", "53400", "57P01", "57P03"})
+_UNAVAILABLE = frozenset({"08001", "08006", "53400", "57P01", "57P03"})
 """These SQLSTATEs mean that a node is unreachable or cannot read now. The same query may succeed elsewhere."""
 
 
 @dataclass(eq=False)
-class Spread:
+class ReplicaScan:
     """This is one execution of a query on several nodes.
 
-    `readers` lists this node first. `dealt` maps each database shard to the node that reads it.
+    `readers` lists this node first. `assignment` maps each database shard to the node that reads it.
     """
 
     reads: SharedReads
     readers: Sequence[Reader]
-    dealt: dict[int, Reader]
+    assignment: dict[int, Reader]
     _mark: str = ""
     _let_go: dict[int, Callable[[], None]] = field(default_factory=dict)
 
@@ -66,7 +66,7 @@ class Spread:
         """
         here = self.readers[0]
         wanted: dict[int, list[int]] = {}
-        for shard, reader in self.dealt.items():
+        for shard, reader in self.assignment.items():
             if reader is not here and shard in numbers:
                 wanted.setdefault(reader.number, []).append(shard)
         request = Request(wanted, numbers if moves else ())
@@ -75,22 +75,22 @@ class Spread:
             self._mark = self.reads.mark(request.encode(), look, MARK_S)
 
         try:
-            snapshots = connections.snapshots.take(numbers, in_turn, beside=request.beside)
+            snapshots = connections.snapshots.take(numbers, in_turn, other_shards=request.other_shards)
         except OperationalError as error:
-            if error.sqlstate not in _CANNOT:
+            if error.sqlstate not in _UNAVAILABLE:
                 raise
             log.info("running a query without other nodes: %s", error.message)
-            self.dealt.clear()
-            return connections.snapshots.take(numbers, beside=request.beside)
+            self.assignment.clear()
+            return connections.snapshots.take(numbers, other_shards=request.other_shards)
         for number, shards in wanted.items():
             try:
                 self._let_go[number] = self.reads.hold(number, self._mark, MARK_S)
             except OperationalError as error:
                 log.info("node %d does not take part in a query: %s", number, error.message)
-                self.dealt.update(dict.fromkeys(shards, here))
+                self.assignment.update(dict.fromkeys(shards, here))
         return snapshots
 
-    are_apart = False
+    are_groups = False
 
     def bring(self, fragment: Fragment) -> None:
         """Do nothing, since every replica already has the rows that an exchange would deliver."""
@@ -112,7 +112,7 @@ class Spread:
 
     def node_of(self, shard: int) -> str:
         """Return the name of the node that reads, or has read, a database shard."""
-        return self.dealt.get(shard, self.readers[0]).name
+        return self.assignment.get(shard, self.readers[0]).name
 
     def is_elsewhere(self, shard: int) -> bool:
         """Return whether another node reads a database shard."""
@@ -120,7 +120,7 @@ class Spread:
 
     def reader(self, shard: int) -> Reader:
         """Return the node that reads a database shard."""
-        return self.dealt.get(shard, self.readers[0])
+        return self.assignment.get(shard, self.readers[0])
 
     def rows(
         self,
@@ -149,7 +149,7 @@ class Spread:
                 run.receive(self._last_scans(reader, shard))
             return
         except OperationalError as error:
-            if error.sqlstate not in _CANNOT:
+            if error.sqlstate not in _UNAVAILABLE:
                 raise
             if has_given:
                 raise OperationalError(
@@ -159,7 +159,7 @@ class Spread:
                     retryable=True,
                 ) from None
             log.info("reading shard %d locally instead of on node %s: %s", shard, reader.name, error.message)
-            self.dealt[shard] = self.readers[0]
+            self.assignment[shard] = self.readers[0]
         yield from here()
 
     def _last_scans(self, reader: Reader, shard: int) -> list[str]:

@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING
 from ... import interruption
 from ...errors import Error, OperationalError, as_error
 from ...gateway.shards.names import use_shard
-from ...gateway.shards.snapshot_start import look
+from ...gateway.shards.snapshot_start import start_snapshot
 from ...lazy import dataclass
 from ...node_requests import LastScans
 from ...storage import duck
@@ -39,11 +39,11 @@ if TYPE_CHECKING:
 
 BATCH_ROWS = 32_768
 QUEUED_BATCHES = 4
-SIGN_S = 0.2
+KEEPALIVE_S = 0.2
 """A consumer that waits for rows gets a keepalive at this interval."""
-UNHELD_S = 10.0
+UNCLAIMED_S = 10.0
 """Unclaimed snapshots are released after this long."""
-MOST = 64
+MAX_MARKERS = 64
 """At most this many markers may have snapshots on one node."""
 _STEP_S = 0.05
 
@@ -52,23 +52,23 @@ _STEP_S = 0.05
 class Request:
     """A `Request` is the payload of a marker.
 
-    `shards` maps each node number to the database shards that the node is to read. `beside` lists further shards that a
-    part on any of these also reads.
+    `shards` maps each node number to the database shards that the node is to read. `other_shards` lists further shards
+    that a part on any of these also reads.
     """
 
     shards: Mapping[int, Collection[int]]
-    beside: Collection[int] = ()
+    other_shards: Collection[int] = ()
 
     def encode(self) -> bytes:
         """Serialize the request for the Raft log."""
         shards = {str(node): sorted(numbers) for node, numbers in self.shards.items()}
-        return json.dumps([shards, sorted(self.beside)]).encode()
+        return json.dumps([shards, sorted(self.other_shards)]).encode()
 
     @classmethod
     def decode(cls, data: bytes) -> Request:
         """Deserialize the output of `encode`."""
-        shards, beside = json.loads(data)
-        return cls({int(node): numbers for node, numbers in shards.items()}, beside)
+        shards, other_shards = json.loads(data)
+        return cls({int(node): numbers for node, numbers in shards.items()}, other_shards)
 
 
 @dataclass(eq=False, slots=True)
@@ -93,7 +93,7 @@ class MarkedSnapshots:
     def __init__(self, gateway: Gateway, number: int) -> None:
         self._gateway = gateway
         self._number = number
-        self._turns: dict[str, _Turn] = {}
+        self._turns: dict[str, _MarkerCallback] = {}
         self._lock = threading.Lock()
         """This lock guards the following attributes, and the connections in them."""
         self._marks: dict[str, _Snapshots] = {}
@@ -118,7 +118,7 @@ class MarkedSnapshots:
 
         After an error, `work` is not running and will not start.
         """
-        turn = self._turns[mark] = _Turn(work)
+        turn = self._turns[mark] = _MarkerCallback(work)
         try:
             put()
             turn.wait(timeout_s)
@@ -139,14 +139,16 @@ class MarkedSnapshots:
             return  # Another version wrote the request. The coordinator will find no snapshots here.
         numbers = wanted.shards.get(self._number, ())
         if numbers and not self._is_closed:
-            self._take(mark, numbers, wanted.beside)
+            self._take(mark, numbers, wanted.other_shards)
 
-    def _take(self, mark: str, numbers: Collection[int], beside: Collection[int]) -> None:
+    def _take(self, mark: str, numbers: Collection[int], other_shards: Collection[int]) -> None:
         found = self._snapshots(mark)
         try:
-            if len(self._marks) > MOST:
+            if len(self._marks) > MAX_MARKERS:
                 raise OperationalError(
-                    f"this node already holds snapshots for {MOST} queries", sqlstate="53400", retryable=True
+                    f"this node already holds snapshots for {MAX_MARKERS} queries",
+                    sqlstate="53400",
+                    retryable=True,
                 )
             connections = {number: self._gateway.instance.cursor() for number in numbers}
             with self._lock:
@@ -154,7 +156,7 @@ class MarkedSnapshots:
             with self._gateway.transactions.gate.snapshot():
                 for number, connection in connections.items():
                     duck.begin(connection)
-                    look(connection, {number, *beside})
+                    start_snapshot(connection, {number, *other_shards})
         except Error as error:
             found.error = error
         except Exception as error:
@@ -219,7 +221,7 @@ class MarkedSnapshots:
             found = self._marks.get(mark)
             if found is None:
                 found = self._marks[mark] = _Snapshots(partial(self._forget, mark))
-                interruption.watchdog.watch(found, time.monotonic() + UNHELD_S)
+                interruption.watchdog.watch(found, time.monotonic() + UNCLAIMED_S)
             return found
 
     def _forget(self, mark: str) -> None:
@@ -237,7 +239,7 @@ class MarkedSnapshots:
                     connection.close()
 
 
-class _Turn:
+class _MarkerCallback:
     """This is a callback that runs when a marker is applied, on behalf of a waiting thread."""
 
     def __init__(self, work: Callable[[], None]) -> None:
@@ -293,7 +295,7 @@ class _Part:
 
     def batches(self) -> Iterator[pa.RecordBatch | None]:
         """Yield the query's batches, and None after each interval without one. Raises the query's error."""
-        while (batch := self._channel.take(SIGN_S)) is not None or not self._channel.has_ended:
+        while (batch := self._channel.take(KEEPALIVE_S)) is not None or not self._channel.has_ended:
             yield batch
         if self._error is not None:
             raise self._error

@@ -22,7 +22,7 @@ from ...cache import BoundedCache
 from ...catalog.model import REFERENCE_SHARD
 from ...errors import Error, QueryCanceledError
 from ...gateway.gateway import Gateway
-from ...gateway.results.answers import Answer, Copy
+from ...gateway.results.answers import Answer, ResultCopy
 from ...gateway.results.cache import Entry, Key, ResultCache
 from ...gateway.results.query_start import Always, WantsArrow
 from ...gateway.results.result import Result
@@ -49,7 +49,7 @@ _SHAPES = 1024
 
 
 @dataclass(frozen=True, slots=True)
-class _Asked:
+class _CacheableQuery:
     """This describes a cacheable query.
 
     `query` is its text as in a `Key`. `definitions` and `settings` are the versions of the schema and of the settings.
@@ -61,7 +61,7 @@ class _Asked:
     settings: int
 
 
-class _Known:
+class _AnalysisCache:
     """This caches analyses for all sessions of a database. `reads` is keyed by catalog version and statement shape."""
 
     def __init__(self, _gateway: Gateway) -> None:
@@ -80,7 +80,7 @@ def run_cached(
     """Return a statement's result from the cache if possible, and otherwise from `run`. Raises errors.Error."""
     if statement.verb not in _QUERY_VERBS:
         return run()
-    asked = _asked(context, statement.written, parameters)
+    asked = _cacheable_query(context, statement.written, parameters)
     if isinstance(asked, str) or (groups := group_versions() if asked.reads.is_distributed else ()) is None:
         cache.count("bypass")
         return run()
@@ -91,7 +91,7 @@ def run_cached(
         known is not None
         and known.answer is not None
         and known.groups == groups
-        and _holds(gateway, known)
+        and _is_valid(gateway, known)
         and known.answer.suits(wants)
     ):
         lock_queried(context, statement.written)
@@ -107,14 +107,14 @@ def run_cached(
     shards = tuple((home, changes) for home in needed if (changes := before[home]) is not None)
     if len(shards) < len(needed) or gateway.settings_changes.count != asked.settings:
         return result
-    if _definitions(gateway) != asked.definitions or not result.streaming:
+    if _schema_version(gateway) != asked.definitions or not result.streaming:
         return result
     put = partial(cache.put, key, asked.definitions)
     was_taken = known is not None and known.is_taken
-    copy = Copy(
+    copy = ResultCopy(
         result,
         wants,
-        cache.most_bytes,
+        cache.max_entry_bytes,
         keep=lambda answer: put(Entry(answer, shards, is_taken=was_taken, groups=groups)),
         taken=lambda: put(Entry(None, is_taken=True)) if known is None or not known.is_large else None,
     )
@@ -130,25 +130,25 @@ def run_cached(
     return run()
 
 
-def told(context: Context, cache: ResultCache, sql: str, parameters: Parameters) -> str:
+def explain_cache_use(context: Context, cache: ResultCache, sql: str, parameters: Parameters) -> str:
     """Describe for EXPLAIN what the cache would do with a query now. Raises errors.Error."""
-    asked = _asked(context, sql, parameters)
+    asked = _cacheable_query(context, sql, parameters)
     if isinstance(asked, str):
         return f"bypass ({asked})"
     if asked.reads.is_distributed:
         return "depends on the groups"
     kept = [one for one in cache.in_any_form(asked.query, asked.definitions) if one.answer is not None]
-    if any(_holds(context.gateway, one) for one in kept):
+    if any(_is_valid(context.gateway, one) for one in kept):
         return "hit"
     return "miss (a shard has changed)" if kept else "miss"
 
 
-def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
+def _cacheable_query(context: Context, sql: str, parameters: Parameters) -> _CacheableQuery | str:
     """Return the cache's description of a query, or the reason why it bypasses the cache. Raises errors.Error."""
     gateway = context.gateway
-    if why_not := _why_not_now(context):
+    if why_not := _bypass_reason(context):
         return why_not
-    definitions, changes = _definitions(gateway), gateway.settings_changes.count
+    definitions, changes = _schema_version(gateway), gateway.settings_changes.count
     if definitions is None or changes is None:
         return "a schema or settings change is in progress"
     values = _text_of(dict(parameters) if isinstance(parameters, Mapping) else parameters)
@@ -171,10 +171,10 @@ def _asked(context: Context, sql: str, parameters: Parameters) -> _Asked | str:
         return "a parameter has no value and may refer to a variable"
     if not context.temporaries.isdisjoint(reads.names):
         return "it may read a temporary table"
-    return _Asked(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
+    return _CacheableQuery(f"{_settings(context, changes)}\0{values}\0{sql}", reads, definitions, changes)
 
 
-def _why_not_now(context: Context) -> str:
+def _bypass_reason(context: Context) -> str:
     """Return why the session's current state requires bypassing the cache, or "" if it does not."""
     transaction = context.connections.transactions.current
     if context.own_settings.get("result_cache") == "off":
@@ -188,12 +188,12 @@ def _why_not_now(context: Context) -> str:
             return "the transaction has uncommitted writes"
         if transaction.state is not State.ACTIVE or transaction.failure is not None:
             return "the transaction has ended"
-        if not transaction.isolation.sees_anew:
+        if not transaction.isolation.has_statement_snapshots:
             return f"the transaction is {transaction.isolation.upper()}"
     return "the session holds a snapshot" if context.connections.snapshots.is_open else ""
 
 
-def _definitions(gateway: Gateway) -> Hashable | None:
+def _schema_version(gateway: Gateway) -> Hashable | None:
     """Return a version of the schema and all else that the write lock guards, or None while that is changing."""
     turns, catalog = gateway.write_lock.turns.count, gateway.catalog
     if turns is None or catalog.uncommitted is not None:
@@ -203,21 +203,25 @@ def _definitions(gateway: Gateway) -> Hashable | None:
 
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
     gateway = context.gateway
-    known, catalog, has_foreign = gateway.shared(_Known).reads, gateway.catalog, gateway.has_foreign_functions
+    known, catalog, has_foreign = (
+        gateway.shared(_AnalysisCache).reads,
+        gateway.catalog,
+        gateway.has_foreign_functions,
+    )
     shape = fingerprint(sql)
     key = catalog.version, has_foreign, sql if shape is None else shape[0]
     reads = known.get(key)
     if reads is None:
-        with gateway.asking(about_rows=False) as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             reads = reads_of(connection, catalog, sql, has_foreign=has_foreign)
-        if _definitions(gateway) == definitions:
+        if _schema_version(gateway) == definitions:
             known[key] = reads
     return reads
 
 
 def _settings(context: Context, changes: int) -> str:
     """Return a digest of the session's settings. `changes` counts the setting changes of all sessions."""
-    known = context.gateway.shared(_Known).settings
+    known = context.gateway.shared(_AnalysisCache).settings
     found = known.get(context)
     if found is None or found[0] != changes:
         found = known[context] = changes, settings.digest(context.connections.gateway)
@@ -266,7 +270,7 @@ def _needed(context: Context, sql: str, parameters: Parameters, homes: set[int])
     return homes & {*read, REFERENCE_SHARD}
 
 
-def _holds(gateway: Gateway, entry: Entry) -> bool:
+def _is_valid(gateway: Gateway, entry: Entry) -> bool:
     """Return whether an entry is still valid. It is not if a shard has failed, since the reader must get that error."""
     stores = gateway.transactions.stores
     return gateway.versions.unchanged(entry.shards) and all(
@@ -274,7 +278,7 @@ def _holds(gateway: Gateway, entry: Entry) -> bool:
     )
 
 
-def _read_ahead(result: Result, copy: Copy) -> Answer | None:
+def _read_ahead(result: Result, copy: ResultCopy) -> Answer | None:
     """Read a result into its copy and close it. Return the cached answer, if any. Raises QueryCanceledError."""
     try:
         while copy.is_whole and result.fetchmany(BATCH_ROWS):

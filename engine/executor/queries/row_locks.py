@@ -21,7 +21,7 @@ from ...gateway.participants.lookup import participant_of
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.isolation import Isolation
-from ...parser.locking import RowLock, Wait
+from ...parser.locks import RowLock, Wait
 from ...parser.parameters import parameters_in
 from ...parser.statement import Statement
 from ...transactions.transaction import Transaction
@@ -31,7 +31,7 @@ from ..used_tables import lock_used
 from . import queries
 from .lockable_rows import LockingQuery, LockTarget, locking_query
 
-_MORE = 16
+_EXTRA_ROWS = 16
 """This many extra rows are read in case some are locked. The number quadruples whenever it is too small."""
 
 _Place = tuple[LockTarget, int, tuple[Any, ...] | None]
@@ -48,16 +48,16 @@ def select_locking(context: Context, statement: Statement, parameters: Parameter
     with transactions.changing(statement.text) as transaction:
         transaction.check_may_write("SELECT FOR UPDATE")
         if not transactions.is_remote:
-            transactions.shared.check_takes_changes(transaction)
+            transactions.shared.check_accepts_writes(transaction)
         lock_used(context, statement)
         transactions.snapshots.let_go()
-        work = _Locking(context, query, transaction, locking.sql, parameters)
+        work = _RowLocker(context, query, transaction, locking.sql, parameters)
         columns, rows = work.run()
     return Result(columns, "SELECT", rows=rows[query.dropped :], rowcount=len(rows[query.dropped :]))
 
 
 @dataclass(slots=True)
-class _Locking:
+class _RowLocker:
     """This is one execution of a locking query. `locked` has the keys and shards that it has locked so far."""
 
     context: Context
@@ -69,7 +69,7 @@ class _Locking:
 
     def run(self) -> tuple[Sequence[Column], list[Row]]:
         """Lock the query's rows, and return the columns and rows that the user sees."""
-        more = _MORE
+        more = _EXTRA_ROWS
         while True:
             count = None if self.query.wanted is None else self.query.wanted + more
             before = self._changes()
@@ -79,7 +79,7 @@ class _Locking:
             may_have_more = count is not None and len(found) == count and len(rows) < (self.query.wanted or 0)
             if may_have_more:
                 more *= 4
-            elif len(self.locked) == known or self._is_still(before):
+            elif len(self.locked) == known or self._is_unchanged(before):
                 break
         self._give_back(rows)
         visible = len(columns) - self.query.hidden
@@ -148,7 +148,7 @@ class _Locking:
         shards = {shard for target in self.query.targets for shard in target.table.placements}
         return [(shard, versions.changes(shard)) for shard in sorted(shards)]
 
-    def _is_still(self, before: list[tuple[int, int | None]]) -> bool:
+    def _is_unchanged(self, before: list[tuple[int, int | None]]) -> bool:
         """Return whether nothing has committed since `before`, so that the rows read are the rows locked."""
         if self.transaction.isolation is Isolation.REPEATABLE_READ:
             # A repeat would see the same rows, and locking has already detected concurrent writes.

@@ -14,7 +14,7 @@ from ..context import Context
 def with_rowids(context: Context, sql: str) -> str:
     """Return a statement's SQL for the gateway connection, or `sql` itself if it references no table's rowid.
 
-    If the transaction has written, call this inside `own_rows.changing_own`. Raises errors.Error.
+    If the transaction has written, call this inside `own_rows.own_writes_overlay`. Raises errors.Error.
     """
     catalog = context.gateway.placed
     if "rowid" not in sql.lower() or not catalog.tables:

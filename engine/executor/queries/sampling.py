@@ -27,7 +27,7 @@ _DISTINCT_ROWS = 2_000_000
 
 Counts = tuple[int, int]
 """This is the number of rows that a shard has sampled, and what it has counted among them."""
-Question = Callable[[int, str], str]
+SampleQuery = Callable[[int, str], str]
 """This function returns the sampling query for a shard, given its number and the table's name there."""
 
 
@@ -116,7 +116,7 @@ class Samples:
         self.is_complete &= is_known or self._may_ask
         return counts
 
-    def _ask(self, table: Table, question: Question) -> list[Counts] | None:
+    def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
         """Run a sampling query on each shard of a table."""
         return self._ask_gateway(
             question(shard, shard_table(table, shard)) for shard in range(table.strategy.shard_count)

@@ -30,7 +30,7 @@ from typing import TYPE_CHECKING, Protocol
 from ...catalog.model import REFERENCE_SHARD, Table
 from ...errors import Error, QueryCanceledError, invariant
 from ...gateway.connections import SessionConnections
-from ...gateway.results.query_start import Opening, WantsArrow
+from ...gateway.results.query_start import QueryStart, WantsArrow
 from ...gateway.results.result import Result
 from ...gateway.shards.binding import attached_sql, attached_text, rows_name, union_of
 from ...gateway.shards.stub_tables import ROWID, empty_table, numbered_name
@@ -41,7 +41,7 @@ from ...storage import duck
 from ...threads import start_thread
 from ...types import Parameters, Row, quote_identifier
 from .channel import Channel
-from .fragment_schemas import Forms, form_of
+from .fragment_schemas import FragmentSchemas, describe_fragment
 from .memory import limit_bytes
 from .scan_counts import FragmentRun, counted_run
 
@@ -58,7 +58,7 @@ SHARDS_AT_ONCE = 4
 _DESTINATION = "__duckraft_destination"
 
 
-class Elsewhere(Protocol):
+class RemoteReaders(Protocol):
     """This is the interface to remote readers of shards: other nodes (`replica_scan.py`), or replication groups.
 
     Shard numbers are those of the database, except in `text` and `lanes`, where they are the fragment's.
@@ -75,7 +75,7 @@ class Elsewhere(Protocol):
         ...
 
     @property
-    def are_apart(self) -> bool:
+    def are_groups(self) -> bool:
         """Return whether each reader has only its own rows, and is read through a single session."""
         ...
 
@@ -131,15 +131,15 @@ class Streams:
         self,
         connections: SessionConnections,
         parameters: Parameters,
-        stays: Callable[[Table], bool],
+        stays_attached: Callable[[Table], bool],
         numbers: Collection[int],
-        spread: Elsewhere | None = None,
+        spread: RemoteReaders | None = None,
         *,
         moves: bool = False,
-        forms: Forms | None = None,
+        forms: FragmentSchemas | None = None,
     ) -> None:
         self._forms = {} if forms is None else forms
-        self._stays = stays
+        self._stays = stays_attached
         self._spread = spread
         self.failure: Exception | None = None
         self._connections = connections
@@ -165,16 +165,16 @@ class Streams:
     def bind(self, plan: Plan) -> str:
         """Run a plan's exchanges, and return its merge SQL over the bound fragments. Raises errors.Error."""
         fragments = plan.fragments()
-        kept = len(fragments) > 1 or plan.reads_more or _repeats(plan)
-        if plan.is_bound or (self._spread is not None and self._spread.are_apart):
-            kept = kept or _names_parts(plan)  # A CTE may be scanned twice concurrently.
+        materializes = len(fragments) > 1 or plan.reads_more or _is_recursive(plan)
+        if plan.is_bound or (self._spread is not None and self._spread.are_groups):
+            materializes = materializes or _has_ctes(plan)  # A CTE may be scanned twice concurrently.
         buffer = None
         # A copy stands for a table, so it needs statistics: `bitstring_agg` fails without.
-        if kept and not plan.copies and not plan.needs_statistics:
+        if materializes and not plan.copies and not plan.needs_statistics:
             from ...storage.buffered import RowBuffer  # Imported lazily: it needs Arrow.
 
             buffer = RowBuffer(limit_bytes(self._connections))
-        bound = {fragment.name: self._bound(fragment, kept, buffer) for fragment in fragments}
+        bound = {fragment.name: self._bound(fragment, materializes, buffer) for fragment in fragments}
         for copy in plan.copies:
             self._substitute(copy, bound[copy.name])
         return plan.merge_sql(lambda fragment: bound[fragment.name])
@@ -195,8 +195,9 @@ class Streams:
         self._views.append(view)
         duck.execute(self._gateway, f"CREATE TEMP VIEW {view} AS {query}")
 
-    def _bound(self, fragment: Fragment, kept: bool, buffer: RowBuffer | None) -> str:
-        """Return a fragment's relation for the merge SQL. With `kept`, materialize it in the buffer or a table."""
+    def _bound(self, fragment: Fragment, materializes: bool, buffer: RowBuffer | None) -> str:
+        """Return a fragment's relation for the merge SQL. With `materializes`, materialize it in the buffer or a
+        table."""
         relation, stream = self._relation(fragment)
         if stream is None:
             return relation
@@ -205,8 +206,8 @@ class Streams:
             import pyarrow as pa
 
             rows = buffer.read(stream.scan())
-            kept = isinstance(rows, pa.RecordBatchReader)
-        if kept:
+            materializes = isinstance(rows, pa.RecordBatchReader)
+        if materializes:
             return f"(FROM {self._keep(fragment.name, fragment, relation, rows)})"
         duck.register(self._gateway, _stream_name(fragment), rows)
         self._registered.append(_stream_name(fragment))
@@ -273,12 +274,12 @@ class Streams:
     def _relation(self, fragment: Fragment) -> tuple[str, _Relation | None]:
         """Return a subquery for the fragment's rows, and the stream that it reads as `_stream_name`, if any."""
         place = fragment.place(fragment.shards[0])
-        are_apart = self._spread is not None and self._spread.are_apart
-        if self._spread is not None and are_apart and not self._spread.is_elsewhere(place):
+        are_groups = self._spread is not None and self._spread.are_groups
+        if self._spread is not None and are_groups and not self._spread.is_elsewhere(place):
             return f"({self._spread.stand_in(fragment)})", None
         is_here = place == REFERENCE_SHARD and (self._spread is None or not self._spread.is_elsewhere(place))
-        stays = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
-        if is_here or (stays and not are_apart):
+        stays_attached = fragment.collates() or any(self._stays(route.table) for route in fragment.routes)
+        if is_here or (stays_attached and not are_groups):
             return f"({union_of(fragment)})", None
         if self._spread is None:
             for move in fragment.moves():
@@ -288,9 +289,9 @@ class Streams:
             self._spread.bring(fragment)
             first = self._spread.stand_in(fragment)
         if fragment.name not in self._forms:
-            with self._reader(None if are_apart else place) as reader:
-                self._forms[fragment.name] = form_of(
-                    fragment, reader, first, self._parameters, is_remote=are_apart or bool(fragment.row_type)
+            with self._reader(None if are_groups else place) as reader:
+                self._forms[fragment.name] = describe_fragment(
+                    fragment, reader, first, self._parameters, is_remote=are_groups or bool(fragment.row_type)
                 )
         form = self._forms[fragment.name]
         if form.schema is None:
@@ -474,8 +475,8 @@ def start(
     stays: Callable[[Table], bool],
     numbers: Collection[int],
     wants_arrow: WantsArrow | None = None,
-    spread: Elsewhere | None = None,
-    forms: Forms | None = None,
+    spread: RemoteReaders | None = None,
+    forms: FragmentSchemas | None = None,
 ) -> Result:
     """Start a plan over streams. Raises errors.Error, and so does reading the result.
 
@@ -493,7 +494,7 @@ def start(
     try:
         sql = streams.bind(plan)
         used = parameters_in(sql, parameters)
-        opening = Opening(
+        opening = QueryStart(
             connection, sql, used, None, wants_arrow, plan.names, failure=lambda: streams.failure
         )
         opening.run()
@@ -517,12 +518,12 @@ def _stream_name(fragment: Fragment) -> str:
     return f"duckraft_{fragment.name}"
 
 
-def _repeats(plan: Plan) -> bool:
+def _is_recursive(plan: Plan) -> bool:
     """Return whether the merge SQL may be recursive, and so scan the same fragment many times."""
     return any(isinstance(piece, str) and "RECURSIVE" in piece.upper() for piece in plan.merge)
 
 
-def _names_parts(plan: Plan) -> bool:
+def _has_ctes(plan: Plan) -> bool:
     """Return whether the merge SQL may have CTEs, which DuckDB may evaluate once per reference."""
     return any(isinstance(piece, str) and "WITH" in piece.upper() for piece in plan.merge)
 

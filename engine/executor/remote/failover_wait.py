@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 REFUSED = "57P03"
 """This SQLSTATE means that a node is not, or is no longer, the primary, or that no primary was found."""
 
-TURN_S = 0.25
+ATTEMPT_WAIT_S = 0.25
 """One attempt waits at most this long for the cluster before checking for cancellation."""
 
 _PAUSE_S = 0.01
@@ -28,12 +28,12 @@ _PAUSE_S = 0.01
 _T = TypeVar("_T")
 
 
-def is_refusal(error: BaseException) -> bool:
+def is_no_primary_error(error: BaseException) -> bool:
     """Return whether a statement was rejected without any effect because there was no primary."""
     return isinstance(error, Error) and error.sqlstate == REFUSED and error.outcome_known
 
 
-def refusal(message: str, detail: str | None = None) -> OperationalError:
+def no_primary_error(message: str, detail: str | None = None) -> OperationalError:
     """Return the error for a statement that did not run because there was no primary."""
     return OperationalError(
         message,
@@ -45,10 +45,12 @@ def refusal(message: str, detail: str | None = None) -> OperationalError:
     )
 
 
-def held(attempt: Callable[[], _T], timeout_s: float, cluster: Cluster) -> _T:
+def retry_during_failover(attempt: Callable[[], _T], timeout_s: float, cluster: Cluster) -> _T:
     """Call `attempt` until it is no longer rejected for lack of a primary, and return its result.
 
     Raises errors.Error, including the rejection itself after the timeout or if the cluster has no quorum.
     """
     interruption.check()
-    return retried(attempt, lambda error: is_refusal(error) and cluster.has_quorum, timeout_s, _PAUSE_S)
+    return retried(
+        attempt, lambda error: is_no_primary_error(error) and cluster.has_quorum, timeout_s, _PAUSE_S
+    )

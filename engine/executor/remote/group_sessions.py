@@ -19,13 +19,13 @@ from ...gateway.services.sessions import Client
 from ...node_requests import Begin, End, Execute, Hint, Prepare, Request, Snapshot
 from ...parser.isolation import Isolation
 from ...retry import Retry
-from ...storage.rows import HANDED_IN
+from ...storage.rows import INPUT_ROWS
 from ...tasks import BLOCKING, Task, complete, complete_all
 from ...transactions.distributed.steps import HOME
 from ...types import Parameters, quote_identifier
 from .. import fencing
-from ..queries.fragment_schemas import KnownForms
-from .failover_wait import TURN_S, held, is_refusal
+from ..queries.fragment_schemas import FragmentSchemaCache
+from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, retry_during_failover
 from .repeated_settings import Setting, settings, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 from .stale_plans import ConfirmedVersions, PlannedTables, confirm
@@ -47,7 +47,7 @@ class GroupSessions:
     """These are the group sessions of one session. Its own thread uses them, as does one reader thread per group.
 
     - `changed` has the groups in which the open transaction has written.
-    - `still` has the groups in which it holds a snapshot for a query.
+    - `snapshot_groups` has the groups in which it holds a snapshot for a query.
     - `read_by` maps a group to the sessions that read it instead of these, until `roll_back`.
     - `used_last` maps a group to the node that was used last, or to None for the primary.
     - `own_settings` are sent in addition to the session's settings.
@@ -73,16 +73,16 @@ class GroupSessions:
         """This is true if the running query is part of a write, and so must read inside its transaction."""
         self.adopted: object = None
         """This session coordinates this transaction although its client is connected to another node."""
-        self.forms = KnownForms()
+        self.forms = FragmentSchemaCache()
         self.own_settings: dict[str, Setting] = {}
         self._sessions: dict[str, RemoteSession] = {}
-        self._told_within: set[str] = set()
+        self._fenced_in_transaction: set[str] = set()
         """These groups received their fence inside the open transaction, whose end may revert it."""
         self._adopted: set[str] = set()
         """The sessions in these groups were adopted from another node, so their settings are unknown."""
         self._begun: set[str] = set()
         self.changed: set[str] = set()
-        self.still: set[str] = set()
+        self.snapshot_groups: set[str] = set()
         self._is_closed = False
         self._using_gateway = threading.Lock()
         """Several groups may be opened at once, and a variable is read from the session's one connection."""
@@ -119,7 +119,11 @@ class GroupSessions:
                 if group != HOME:  # The session in the metadata group reads no tables, and needs no settings.
                     self._configure(group, remote)
             except OperationalError as error:
-                if not (is_refusal(error) or remote.connection.closed) or self._node or retry.is_over:
+                if (
+                    not (is_no_primary_error(error) or remote.connection.closed)
+                    or self._node
+                    or retry.is_over
+                ):
                     raise
                 remote.connection.close()  # If it was in a transaction, the next attempt reports that as lost.
                 retry.pause()
@@ -139,7 +143,7 @@ class GroupSessions:
                 )  # Raise until the transaction ends, since the first error may have been ignored.
         client = labelled(self._context, self._context.client)
         if group == HOME:
-            connection = open_beside(self._context, _TIMEOUT_S)
+            connection = open_metadata_session(self._context, _TIMEOUT_S)
         elif self._node is None:
             connection = self._groups.open_session(group, client, _TIMEOUT_S)
         else:
@@ -170,7 +174,7 @@ class GroupSessions:
             self.planned.check()  # The node may have caught up since the statement was planned.
             remote.configure({self._fence: setting}, self._setting_sql)
             if group in self._begun:
-                self._told_within.add(group)
+                self._fenced_in_transaction.add(group)
 
     def _note_use(self, group: str) -> None:
         if self._node is None:
@@ -207,7 +211,7 @@ class GroupSessions:
         """Return the session of `open` for a group other than HOME."""
         return cast("GroupSession", self.open(group))
 
-    def exchanging(self, group: str) -> GroupSession:
+    def exchange_session(self, group: str) -> GroupSession:
         """Return the session that reads a group, for exchanging rows with other groups. Raises errors.Error."""
         return self.reader(group).open_group(group)
 
@@ -255,14 +259,14 @@ class GroupSessions:
     def releasing(self) -> Iterator[dict[str, str]]:
         """Release the open transaction, and yield the secrets with which another node can `adopt` it in the block."""
         try:
-            yield {group: self.exchanging(group).release() for group in self.begun}
+            yield {group: self.exchange_session(group).release() for group in self.begun}
         finally:
             self.give_up()
             self.roll_back()
 
     def adopt(self, group: str, secret: str) -> None:
         """Continue another node's transaction in a group. Raises errors.Error."""
-        self.exchanging(group).adopt(secret)
+        self.exchange_session(group).adopt(secret)
         self._begun.add(group)
         self._sessions[group].settings.clear()
         self._sessions[group].forget(self._fence)
@@ -335,7 +339,7 @@ class GroupSessions:
                     error,
                     retry,
                     is_harmless=is_harmless or len(batch) > 1,
-                    reads_rows=HANDED_IN in request.sql,
+                    reads_rows=INPUT_ROWS in request.sql,
                 )
 
     def begin_load(self, group: str, request: Execute) -> None:
@@ -371,7 +375,7 @@ class GroupSessions:
             if not retry.is_over:
                 return
         was_lost = self._check_loss(group, remote.connection, error, is_harmless=is_harmless)
-        if not (is_refusal(error) or was_lost) or reads_rows or retry.is_over:
+        if not (is_no_primary_error(error) or was_lost) or reads_rows or retry.is_over:
             raise error
         remote.connection.close()
         retry.pause()
@@ -389,9 +393,9 @@ class GroupSessions:
         """End the transaction in a group. Raises errors.Error, in which case it has ended as well."""
         self._begun.discard(group)
         self.changed.discard(group)
-        self.still.discard(group)
-        if group in self._told_within:
-            self._told_within.discard(group)
+        self.snapshot_groups.discard(group)
+        if group in self._fenced_in_transaction:
+            self._fenced_in_transaction.discard(group)
             self._sessions[group].forget(self._fence)
         session = self._sessions[group].connection
         if session.closed:
@@ -402,7 +406,7 @@ class GroupSessions:
         except BaseException as error:
             if session.in_transaction:  # The request was interrupted before it took effect.
                 session.close()
-            if is_refusal(error):
+            if is_no_primary_error(error):
                 raise primary_changed(group) from None
             if isinstance(error, Error) and error.sqlstate == "08006":
                 raise unknown_outcome(error, "08007") from None
@@ -475,10 +479,10 @@ class GroupSessions:
         self._sessions.clear()
         self._begun.clear()
         self.changed.clear()
-        self.still.clear()
+        self.snapshot_groups.clear()
 
 
-def is_loss(error: Error) -> bool:
+def is_node_unavailable(error: Error) -> bool:
     """Return whether an error means that a node is lost, stopped or unable to serve, so another might succeed."""
     return error.sqlstate in ("57P03", "57P01", "40001", "08001", "08006")
 
@@ -499,7 +503,7 @@ def sessions_of(context: Context) -> GroupSessions:
     return context.group_sessions
 
 
-def open_beside(context: Context, timeout_s: float) -> PrimarySession:
+def open_metadata_session(context: Context, timeout_s: float) -> PrimarySession:
     """Open a session on the metadata group's primary. It rejects requests after a failover. Raises errors.Error."""
     cluster, open_here = context.gateway.cluster, context.gateway.open_session
     if open_here is None:
@@ -507,8 +511,8 @@ def open_beside(context: Context, timeout_s: float) -> PrimarySession:
     if cluster is None:
         return open_here(labelled(context, Client()))
     client = labelled(context, Client(node=cluster.node))
-    return held(
-        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, TURN_S),
+    return retry_during_failover(
+        lambda: open_here(client) if cluster.is_primary else cluster.open_session(client, ATTEMPT_WAIT_S),
         timeout_s,
         cluster,
     )

@@ -25,7 +25,7 @@ from ...storage.returning import texts
 from ...tasks import complete
 from ...transactions.transaction import Transaction
 from ...types import Parameters, Row, quote_identifier
-from .failover_wait import TURN_S, is_refusal, refusal
+from .failover_wait import ATTEMPT_WAIT_S, is_no_primary_error, no_primary_error
 from .repeated_settings import settings_with_role, statement
 from .session import RemoteSession, labelled, primary_changed, unknown_outcome
 
@@ -38,14 +38,14 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-_PATIENCE_S = 2.0
+_CANCEL_TIMEOUT_S = 2.0
 """If the primary does not react to a cancellation within this time, the connection is closed."""
 
 _CONNECTION_LOST = "08"
 """This is the SQLSTATE class of connection failures."""
 
 
-class AtPrimary:
+class PrimaryConnection:
     """This is one session's connection to the primary. Only `stop` and `give_up` may be called from other threads.
 
     Statements wait up to `failover_timeout_s` for a primary. `transaction` is the session's open transaction if that
@@ -57,7 +57,7 @@ class AtPrimary:
         self.failover_timeout_s = 10.0
         self.transaction: Transaction | None = None
         self.has_only_read = True
-        self.has_defined = False
+        self.has_run_ddl = False
         """This is true if the transaction has run DDL, which this node shows until it learns of a rollback."""
         self.handed_over: Transaction | None = None
         """This is the last transaction whose group sessions were handed over to the primary."""
@@ -115,7 +115,7 @@ class AtPrimary:
             if isinstance(sql, str)
             else partial(complete, session.submit([sql]))
         )
-        result = self._judging(run, is_harmless=is_harmless)
+        result = self._with_translated_errors(run, is_harmless=is_harmless)
         if self.transaction is None and not is_harmless:
             interruption.note_commit(is_stoppable=result.streaming)
         context.notices.extend(session.take_notices())
@@ -125,17 +125,17 @@ class AtPrimary:
         return self._streamed(context, result, is_harmless=is_harmless)
 
     def hand_in(self, context: Context, cluster: Cluster, rows: Iterable[pa.RecordBatch]) -> int:
-        """Upload rows for the next statement that reads the table `HANDED_IN`, and return their number.
+        """Upload rows for the next statement that reads the table `INPUT_ROWS`, and return their number.
 
         Raises errors.Error, like `execute` with `is_harmless`.
         """
         session, count = self.open(context, cluster), 0
-        self._judging(
+        self._with_translated_errors(
             partial(session.hand_in, None), is_harmless=True
         )  # Discard any rows left over from a failed statement.
         for batch in rows:
             interruption.check()
-            self._judging(partial(session.hand_in, batch), is_harmless=True)
+            self._with_translated_errors(partial(session.hand_in, batch), is_harmless=True)
             count += batch.num_rows
         return count
 
@@ -143,8 +143,8 @@ class AtPrimary:
         """Continue the session's open transaction on the primary. Raises errors.Error."""
         if self.transaction is transaction:
             return
-        is_bound = context.connections.transactions.shared.binds(transaction)
-        if is_bound or (transaction.has_looked and not transaction.isolation.sees_anew):
+        is_bound = context.connections.transactions.shared.is_tied_to_node(transaction)
+        if is_bound or (transaction.has_looked and not transaction.isolation.has_statement_snapshots):
             raise primary_changed()  # The transaction began while this node was the primary.
         if context.gateway.catalog.grouped and not self._is_labelled and self.is_idle:
             self.close()  # The remote session was opened before there were distributed tables.
@@ -152,23 +152,23 @@ class AtPrimary:
         begin = f"BEGIN ISOLATION LEVEL {level} {'READ ONLY' if transaction.read_only else 'READ WRITE'}"
         self.execute(context, cluster, begin, is_harmless=True).close()
         self.transaction, self._knows_definitions = transaction, False
-        self.has_only_read, self.has_defined = True, False
+        self.has_only_read, self.has_run_ddl = True, False
         # The primary keeps the schema stable for this transaction, so this node need not.
         transaction.has_looked = transaction.keeps_definitions = True
         for name in context.connections.transactions.savepoints:
             self.execute(context, cluster, f"SAVEPOINT {quote_identifier(name)}").close()
 
-    def learn_definitions(self, cluster: Cluster) -> None:
+    def sync_schema(self, cluster: Cluster) -> None:
         """Wait until this node has the schema that the session's transaction sees on the primary.
 
         That schema stays unchanged until the transaction ends. Raises OperationalError (57P03).
         """
         if self.transaction is None or not self._knows_definitions:
-            cluster.wait_readable(Consistency.STRONG, TURN_S, only_definitions=True)
+            cluster.wait_readable(Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
             self._knows_definitions = True
 
     def forget_definitions(self) -> None:
-        """Make `learn_definitions` wait again, because the schema changed before the transaction locked it."""
+        """Make `sync_schema` wait again, because the schema changed before the transaction locked it."""
         self._knows_definitions = False
 
     def end(self, context: Context, cluster: Cluster, sql: str) -> str:
@@ -178,7 +178,7 @@ class AtPrimary:
         """
         session = self.open(context, cluster)
         try:
-            result = self._judging(partial(session.execute, sql), unknown="08007")
+            result = self._with_translated_errors(partial(session.execute, sql), unknown="08007")
             interruption.note_commit()
             context.notices.extend(session.take_notices())
             return result.tag
@@ -205,7 +205,7 @@ class AtPrimary:
             return
         if self._asked_to_stop_at is None:
             self._asked_to_stop_at = now
-        if now - self._asked_to_stop_at > _PATIENCE_S:
+        if now - self._asked_to_stop_at > _CANCEL_TIMEOUT_S:
             remote.connection.close()
         else:
             remote.cancel()
@@ -228,7 +228,7 @@ class AtPrimary:
         self._asked_to_stop_at = None
         remote = self._remote = self._remote or RemoteSession(self._connected(context, cluster))
         context.connections.on_interrupt.add(self.stop)
-        self._judging(
+        self._with_translated_errors(
             partial(remote.configure, settings_with_role(context), partial(statement, context)),
             is_harmless=True,
         )
@@ -241,19 +241,21 @@ class AtPrimary:
         if self._is_labelled:
             client = labelled(context, client)
         try:
-            return cluster.open_session(client, min(TURN_S, self.failover_timeout_s))
+            return cluster.open_session(client, min(ATTEMPT_WAIT_S, self.failover_timeout_s))
         except OperationalError as error:
             if error.sqlstate[:2] != _CONNECTION_LOST:
                 raise
-            raise refusal("the primary is unreachable", detail=error.message) from None
+            raise no_primary_error("the primary is unreachable", detail=error.message) from None
 
-    def _judging(self, run: Callable[[], T], *, is_harmless: bool = False, unknown: str = "40003") -> T:
+    def _with_translated_errors(
+        self, run: Callable[[], T], *, is_harmless: bool = False, unknown: str = "40003"
+    ) -> T:
         try:
             return run()
         except Error as error:
-            raise self._judged(error, is_harmless=is_harmless, unknown=unknown) from None
+            raise self._translate_error(error, is_harmless=is_harmless, unknown=unknown) from None
 
-    def _judged(self, error: Error, *, is_harmless: bool, unknown: str) -> Error:
+    def _translate_error(self, error: Error, *, is_harmless: bool, unknown: str) -> Error:
         """Translate an error from the primary for the client. Raise if a transaction or locks were lost.
 
         `unknown` is the SQLSTATE for a statement that may have taken effect.
@@ -261,7 +263,7 @@ class AtPrimary:
         is_closed = self._remote is None or self._remote.connection.closed
         was_not_sent = is_closed and isinstance(error, InterfaceError)
         is_lost = is_closed and not error.outcome_known
-        if not (is_refusal(error) or was_not_sent or is_lost):
+        if not (is_no_primary_error(error) or was_not_sent or is_lost):
             return error
         if is_lost and unknown == "08007":
             self.close()
@@ -270,7 +272,9 @@ class AtPrimary:
         if is_lost and not is_harmless:
             return unknown_outcome(error, unknown)
         interruption.check()
-        return refusal("lost the connection to the primary before the statement ran", detail=error.message)
+        return no_primary_error(
+            "lost the connection to the primary before the statement ran", detail=error.message
+        )
 
     def _lose(self) -> None:
         """Discard a lost or unusable remote session, and raise if it had a transaction or locks."""
@@ -288,7 +292,9 @@ class AtPrimary:
             context.connections.on_interrupt.discard(self.stop)
             result.close()
 
-        rows = _Rows(result, lambda error: self._judged(error, is_harmless=is_harmless, unknown="40003"))
+        rows = _Rows(
+            result, lambda error: self._translate_error(error, is_harmless=is_harmless, unknown="40003")
+        )
         is_arrow = result.comes_as_arrow
         streamed = Result(
             result.columns,
@@ -306,31 +312,31 @@ class AtPrimary:
 class _Rows:
     """This `RowSource` reads a result from the primary, and translates its errors."""
 
-    def __init__(self, result: Result, judged: Callable[[Error], Error]) -> None:
+    def __init__(self, result: Result, translated: Callable[[Error], Error]) -> None:
         self._result = result
-        self._judged = judged
+        self._translate_error = translated
 
     def fetchmany(self, size: int) -> list[Row]:
         """Return up to `size` more rows, or an empty list at the end. Raises errors.Error."""
-        return self._judging(lambda: self._result.fetchmany(size))
+        return self._with_translated_errors(lambda: self._result.fetchmany(size))
 
     def fetchall(self) -> list[Row]:
         """Return all remaining rows. Raises errors.Error."""
-        return self._judging(self._result.fetchall)
+        return self._with_translated_errors(self._result.fetchall)
 
     def as_arrow(self) -> ArrowRows:
         """Return the rows of a result that arrives as Arrow."""
         from ...gateway.results.arrow import ArrowRows  # Imported lazily: it needs Arrow.
 
         batches = self._result.batches()
-        judged = iter(lambda: self._judging(lambda: next(batches, None)), None)
-        return ArrowRows(self._result.fetch_record_batch().schema, judged, waits=True)
+        translated = iter(lambda: self._with_translated_errors(lambda: next(batches, None)), None)
+        return ArrowRows(self._result.fetch_record_batch().schema, translated, waits=True)
 
-    def _judging(self, read: Callable[[], T]) -> T:
+    def _with_translated_errors(self, read: Callable[[], T]) -> T:
         try:
             return read()
         except Error as error:
-            raise self._judged(error) from None
+            raise self._translate_error(error) from None
 
 
 def _locks_lost() -> OperationalError:

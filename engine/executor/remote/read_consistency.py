@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import OperationalError
 from ...parser.consistency import Consistency
-from .failover_wait import TURN_S, held
+from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
     from ...gateway.services.cluster import Cluster
@@ -29,17 +29,17 @@ class ReadConsistency:
         self._seen = 0
         """The session has seen the Raft log up to this position, and never reads an older state."""
 
-    def notice_change(self) -> None:
+    def record_write(self) -> None:
         """Record that the session has written on the primary, so that its later reads include the write."""
         self._has_changed = True
 
-    def wait(self, cluster: Cluster, timeout_s: float = TURN_S) -> None:
+    def wait(self, cluster: Cluster, timeout_s: float = ATTEMPT_WAIT_S) -> None:
         """Wait until a read may begin. Raises OperationalError (57P03) on timeout."""
         self._wait(cluster, timeout_s, only_definitions=False)
 
-    def wait_for_definitions(self, cluster: Cluster) -> None:
+    def wait_for_schema(self, cluster: Cluster) -> None:
         """Wait like `wait`, but only for the schema, for a statement that reads no table rows."""
-        self._wait(cluster, TURN_S, only_definitions=True)
+        self._wait(cluster, ATTEMPT_WAIT_S, only_definitions=True)
 
     def _wait(self, cluster: Cluster, timeout_s: float, *, only_definitions: bool) -> None:
         level = self.consistency
@@ -78,12 +78,14 @@ def catch_up(context: Context) -> None:
     cluster, at_primary = context.gateway.cluster, context.at_primary
     if cluster is not None:
         has_none_there = at_primary.transaction is None
-        wait = context.reads.wait_for_definitions if has_none_there else at_primary.learn_definitions
-        held(partial(wait, cluster), at_primary.failover_timeout_s, cluster)
+        wait = context.reads.wait_for_schema if has_none_there else at_primary.sync_schema
+        retry_during_failover(partial(wait, cluster), at_primary.failover_timeout_s, cluster)
 
 
 def wait_for_rows(context: Context) -> None:
     """Wait until this node has the rows that the session must see. Raises OperationalError (57P03)."""
     cluster = context.gateway.cluster
     if cluster is not None:
-        held(partial(context.reads.wait, cluster), context.at_primary.failover_timeout_s, cluster)
+        retry_during_failover(
+            partial(context.reads.wait, cluster), context.at_primary.failover_timeout_s, cluster
+        )

@@ -16,8 +16,8 @@ if TYPE_CHECKING:
 Setting = tuple[str, Parameters]
 """This is the statement that this node ran for a setting. It is only compared, or passed to `statement`."""
 
-_OF_VARIABLES = "VARIABLE "
-_OF_THIS_NODE = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
+_VARIABLE_PREFIX = "VARIABLE "
+_NOT_FORWARDED = frozenset({"consistency", "max_staleness", "failover_timeout", "duckraft_catalog_version"})
 """These settings control how this session uses the cluster, and are not forwarded."""
 
 
@@ -26,7 +26,7 @@ def settings(context: Context) -> dict[str, Setting]:
     own: dict[str, Setting] = {
         name: (f"SET {name} = {quote_string(value)}", None)
         for name, value in context.own_settings.items()
-        if name not in _OF_THIS_NODE
+        if name not in _NOT_FORWARDED
     }
     of_duckdb = {
         name: setting
@@ -40,9 +40,9 @@ def settings_with_role(context: Context) -> dict[str, Setting]:
     """Return `settings` plus the security settings, for a node that checks privileges and policies itself."""
     security, found = context.security, settings(context)
     for name in security.variables.keys() - security.values.keys():
-        found.pop(_OF_VARIABLES + name, None)  # The remote node has the locked settings in its catalog.
+        found.pop(_VARIABLE_PREFIX + name, None)  # The remote node has the locked settings in its catalog.
     for name, value in security.values.items():
-        key = _OF_VARIABLES + name
+        key = _VARIABLE_PREFIX + name
         is_typed = key in found and found[key][1] is not None and security.variables.get(name) == value
         if "." in name and not is_typed:
             found[key] = variable_sql(name, value), None
@@ -62,9 +62,9 @@ def _switches_node(sql: str) -> bool:
 
 def statement(context: Context, name: str, setting: Setting) -> str:
     """Return the SQL that reproduces a setting in another session. Raises errors.Error."""
-    if not name.startswith(_OF_VARIABLES) or setting[1] is None:
+    if not name.startswith(_VARIABLE_PREFIX) or setting[1] is None:
         return setting[0]
-    variable = name.removeprefix(_OF_VARIABLES)
+    variable = name.removeprefix(_VARIABLE_PREFIX)
     called = f"system.main.getvariable({quote_string(variable)})"
     value, kind = duck.rows(
         context.connections.gateway, f"SELECT CAST({called} AS VARCHAR), system.main.typeof({called})"

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING
 
 from ...errors import SerializationError
 from ...parser.consistency import Consistency
-from .failover_wait import TURN_S, held
+from .failover_wait import ATTEMPT_WAIT_S, retry_during_failover
 
 if TYPE_CHECKING:
-    from ...catalog.model import GroupedTable
+    from ...catalog.model import DistributedTable
     from ...gateway.gateway import Gateway
     from ..context import Context
 
@@ -46,17 +46,17 @@ class PlannedTables:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._of: object = None
-        self._tables: list[GroupedTable] = []
+        self._tables: list[DistributedTable] = []
         self._changed_by: object = None
         self._layout = 0
         self._writes = False
 
     @property
-    def tables(self) -> list[GroupedTable]:
+    def tables(self) -> list[DistributedTable]:
         """Return the tables of the running statement, including those of its nested statements."""
         return self._tables if self._of is self._context.execution else []
 
-    def add(self, tables: Iterable[GroupedTable], *, writes: bool = False) -> None:
+    def add(self, tables: Iterable[DistributedTable], *, writes: bool = False) -> None:
         """Record more tables. With `writes`, the statement depends on their defaults, constraints and triggers."""
         self._writes = writes or (self._writes and bool(self.tables))
         if not self.tables:
@@ -111,6 +111,6 @@ def confirm(context: Context, group: str, version: int) -> None:
     """Wait until this node has all DDL up to a group's catalog version, and record that. Raises errors.Error."""
     cluster = context.gateway.cluster
     if cluster is not None:
-        wait = partial(cluster.wait_readable, Consistency.STRONG, TURN_S, only_definitions=True)
-        held(wait, context.at_primary.failover_timeout_s, cluster)
+        wait = partial(cluster.wait_readable, Consistency.STRONG, ATTEMPT_WAIT_S, only_definitions=True)
+        retry_during_failover(wait, context.at_primary.failover_timeout_s, cluster)
     context.gateway.shared(ConfirmedVersions)[group] = version

@@ -5,11 +5,11 @@ from __future__ import annotations
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.lexer import Kind
-from ...parser.locking import without_row_locks
+from ...parser.locks import without_row_locks
 from ...parser.reader import Reader
 from ...parser.references import BEGINS_QUERY, ENDS_CLAUSE
 from ...storage import duck
-from ..privileges.uses import uses_of_change, uses_of_query
+from ..privileges.uses import uses_of_dml, uses_of_query
 
 MARKER = "'duckraft condition'"
 
@@ -79,9 +79,7 @@ def is_simple(connection: duck.Connection, sql: str, verb: str) -> bool:
     """Return whether DuckDB reads a text as a statement on one table whose only filter is MARKER."""
     try:
         if verb in ("UPDATE", "DELETE"):
-            node = uses_of_change(connection, sql).trees[0]["node"]["cte_map"]["map"][0]["value"][
-                "query_node"
-            ]
+            node = uses_of_dml(connection, sql).trees[0]["node"]["cte_map"]["map"][0]["value"]["query_node"]
         else:
             node = uses_of_query(connection, without_row_locks(sql)).trees[0]["node"]
     except ProgrammingError:

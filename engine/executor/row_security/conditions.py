@@ -158,7 +158,7 @@ class SessionParameters:
 
     def _evaluate(self, sql: str, inputs: dict[str, Value]) -> Value:
         query = f"SELECT {with_parameters_replaced(sql, lambda name: literal(inputs[name]))}"
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             value: Value = duck.rows(connection, query)[0][0]
         return value
 

@@ -10,7 +10,7 @@ from typing import Any, TypeVar, cast
 
 from ...access.native import native_names
 from ...access.principal import RolePrincipal
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...access.roles import RELATION, Object
 from ...cache import BoundedCache
 from ...catalog.model import Definition
@@ -28,7 +28,7 @@ from ...types import quote_identifier
 from ..context import Context
 from ..privileges.checker import temporary_view_texts
 from ..privileges.kinds import check_statement
-from ..privileges.object_checks import Judge
+from ..privileges.object_checks import ObjectChecker
 from ..privileges.permission import shape_of
 from ..privileges.uses import Name, Trace, uses_of_query
 from . import clauses
@@ -114,9 +114,9 @@ class Inspector:
 
     def _body_trace(self, role: str, query: str) -> Trace:
         principal, trace = RolePrincipal(self.access, self.role), Trace(self.role)
-        with self._gateway.asking(about_rows=False) as connection:
-            judge = Judge(
-                self._gateway, connection, native_names(), principal, lambda _: Right.MONITOR, trace=trace
+        with self._gateway.internal_connection(about_rows=False) as connection:
+            judge = ObjectChecker(
+                self._gateway, connection, native_names(), principal, lambda _: Privilege.MONITOR, trace=trace
             )
             judge.check_as(role, uses_of_query(connection, query))
         return trace
@@ -152,7 +152,7 @@ class Inspector:
         return self.cached(shape_of(sql), self._is_simple, sql, verb)
 
     def _is_simple(self, sql: str, verb: str) -> bool:
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             return clauses.is_simple(connection, sql, verb)
 
     def calls_macro(self, trace: Trace) -> bool:
@@ -205,5 +205,5 @@ class Inspector:
         self.cached(sql, self._describe, sql)
 
     def _describe(self, query: str) -> dict[str, str]:
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             return {name.lower(): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}

@@ -13,7 +13,7 @@ from datetime import date, datetime
 from ...lazy import dataclass
 from ...parser.fingerprint import literal_value
 from ...parser.lexer import Kind, Lexeme, significant
-from ...sharding.key_types import CANNOT_TELL
+from ...sharding.key_types import UNDECIDED
 from ...sharding.keys import coerce
 
 _BITS = {"TINYINT": 8, "SMALLINT": 16, "INTEGER": 32, "BIGINT": 64}
@@ -86,7 +86,7 @@ def fits(value: object, type_name: str) -> bool:
     if type_name in _INTEGERS:
         number = coerce(value, type_name) if type(value) in (int, str) else None
         return isinstance(number, int) and number in _INTEGERS[type_name]
-    return type_name == "UUID" and coerce(value, type_name) is not CANNOT_TELL
+    return type_name == "UUID" and coerce(value, type_name) is not UNDECIDED
 
 
 def _is_time(text: str) -> bool:

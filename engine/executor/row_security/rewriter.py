@@ -18,7 +18,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from ...access.rights import TableRight
+from ...access.privileges import TablePrivilege
 from ...access.roles import Object
 from ...errors import NotSupportedError, ProgrammingError
 from ...parser.bodies import expanded_call, view_query
@@ -27,10 +27,10 @@ from ...parser.conjuncts import conjuncts
 from ...parser.edits import Edit, edited
 from ...parser.mentions import identifiers
 from ...parser.reader import Reader
-from ...parser.references import Reference, Sort
+from ...parser.references import Reference, ReferenceKind
 from ...parser.statement import Statement
-from ...parser.writable_ctes import changes_within
-from ...storage.rows import HANDED_IN
+from ...parser.writable_ctes import find_writable_ctes
+from ...storage.rows import INPUT_ROWS
 from ...types import quote_identifier
 from ..privileges.uses import Trace
 from .clauses import MARKER, Clauses, clauses_of, may_be_simple
@@ -40,7 +40,7 @@ from .leakproof import leakproof
 
 BARRIER = "OFFSET 0"
 
-_BLANK_TARGET = quote_identifier(HANDED_IN)
+_BLANK_TARGET = quote_identifier(INPUT_ROWS)
 _WITHOUT_ALIAS = frozenset({"DESCRIBE", "DESC", "SUMMARIZE", "SHOW", "TABLE"})
 _READING_STATISTICS = frozenset({"stats", "vector_type", "bitstring_agg"})
 """These functions can reveal information about rows that a filter has removed."""
@@ -105,7 +105,7 @@ class Rewriter:
 
     def _in_place(self, statement: Statement, trace: Trace) -> str | None:
         inspector, reader, text = self._inspector, statement.reader, statement.text
-        names = [one for one in statement.references.names if one.sort is Sort.RELATION]
+        names = [one for one in statement.references.names if one.sort is ReferenceKind.RELATION]
         if len(names) != 1 or not may_be_simple(reader) or inspector.calls_macro(trace):
             return None
         (name,), table = names, inspector.relation(names[0].name)
@@ -142,10 +142,10 @@ class Rewriter:
         for name in statement.references.names:
             if name.in_string or (name.start, name.end) in targets:
                 continue
-            if name.sort is Sort.RELATION:
+            if name.sort is ReferenceKind.RELATION:
                 end, clauses = name.end, clauses_of(reader, name.start, name.end)
                 query = self._relation(name, clauses, role, trace)
-            elif name.sort is Sort.FUNCTION and (query := self._macro(statement, name, role)):
+            elif name.sort is ReferenceKind.FUNCTION and (query := self._macro(statement, name, role)):
                 end = _end_of_call(reader, name)
                 clauses = clauses_of(reader, name.start, end) if name.is_source else Clauses("", "")
             else:
@@ -162,7 +162,7 @@ class Rewriter:
         if (temporary := inspector.temporary_view(name.name)) is not None:
             return self._expanded(temporary, role, name.name[-1])
         table = inspector.relation(name.name)
-        if table is None or (role, table, TableRight.SELECT) not in trace.relations:
+        if table is None or (role, table, TablePrivilege.SELECT) not in trace.relations:
             return None
         source = None
         if (view := inspector.view(table)) is not None:
@@ -239,7 +239,9 @@ def _with_alias(condition: str, table: str, alias: str) -> str:
 def _targets(statement: Statement) -> list[tuple[int, int]]:
     """Return the spans of the names of the tables that a statement writes."""
     writes = [(0, statement)] if statement.kind in ROW_WRITES else []
-    writes += zip((one.start for one in changes_within(statement.text)), statement.nested_writes, strict=True)
+    writes += zip(
+        (one.start for one in find_writable_ctes(statement.text)), statement.nested_writes, strict=True
+    )
     return [(at + span[1], at + span[2]) for at, one in writes if (span := one.target_span) is not None]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 
-from ...access.rights import TableRight
+from ...access.privileges import TablePrivilege
 from ...access.roles import Object
 from ...catalog.model import Table
 from ...gateway.columns import described_columns
@@ -49,7 +49,7 @@ def guards_of(
     for key in trace.protected if verbs else ():
         commands = {right for role, one, right in trace.relations if (role, one) == (trace.role, key)}
         table = gateway.placed.tables.get(key[1:])
-        is_written = bool(commands - {TableRight.SELECT}) or key in trace.inspected
+        is_written = bool(commands - {TablePrivilege.SELECT}) or key in trace.inspected
         if table is None or not is_written or not gateway.catalog.access.is_subject(trace.role, key):
             continue
         guard = _guard(rewriter, key, trace, verbs, commands)
@@ -67,21 +67,21 @@ def guards_of(
 
 
 def _guard(
-    rewriter: Rewriter, table: Object, trace: Trace, verbs: set[str], commands: set[TableRight]
+    rewriter: Rewriter, table: Object, trace: Trace, verbs: set[str], commands: set[TablePrivilege]
 ) -> RowGuard:
     def checks(command: str, *, is_new: bool = False) -> tuple[Check, ...]:
         return _checks(rewriter.conditions(trace.role, table, command, is_new=is_new))
 
     readable = checks("SELECT") if table in trace.inspected else ()
-    changes = [one for one in (TableRight.UPDATE, TableRight.DELETE) if one in commands]
+    changes = [one for one in (TablePrivilege.UPDATE, TablePrivilege.DELETE) if one in commands]
     filters = {str(one): all_of(rewriter.visible(table, trace, one)) for one in changes if one in verbs}
     old, new = dict[str, tuple[Check, ...]](), dict[str, tuple[Check, ...]]()
-    if "MERGE" in verbs or ("INSERT" in verbs and TableRight.UPDATE in commands):
+    if "MERGE" in verbs or ("INSERT" in verbs and TablePrivilege.UPDATE in commands):
         filters["MERGE"] = all_of(rewriter.conditions(trace.role, table, "SELECT"))
         old = {str(one): checks(one) for one in changes}
-    if TableRight.UPDATE in commands:
+    if TablePrivilege.UPDATE in commands:
         new["UPDATE"] = checks("UPDATE", is_new=True) + readable
-    if TableRight.INSERT in commands:
+    if TablePrivilege.INSERT in commands:
         is_unread = verbs == {"MERGE"} and not trace.returns_rows
         new["INSERT"] = checks("INSERT", is_new=True) + (() if is_unread else readable)
     return RowGuard(filters, old, new)

@@ -10,14 +10,14 @@ from collections.abc import Callable
 
 from ...catalog.model import Definition
 from ...errors import ProgrammingError
-from ...gateway.fixed_names import Mentioning, mentioning
+from ...gateway.fixed_names import ParsedDefinition, parse_definitions
 from ...gateway.mentions import Mention
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ...types import quote_identifier
 from ..context import Context
-from ..dml.subtransactions import as_one
+from ..dml.subtransactions import atomic_block
 from . import emulated_settings
 
 _SETTINGS = {
@@ -36,7 +36,7 @@ _Key = tuple[str, str, str]
 """A key has the kind of a reference, a schema and a name, in lowercase."""
 
 
-def are_kept(context: Context) -> bool:
+def are_enforced(context: Context) -> bool:
     """Return whether view or macro dependencies are enforced for this session."""
     return not context.client.node and any(
         emulated_settings.is_on(context, name) for name in _SETTINGS.values()
@@ -63,7 +63,7 @@ def guarded(context: Context, statement: Statement, run: Callable[[], Result]) -
             detail="\n".join(f'{one.kind.lower()} "{one.name}" depends on it.' for one in dependents),
             hint="Drop them first, or use DROP … CASCADE.",
         )
-    with as_one(context):
+    with atomic_block(context):
         for one in reversed(dependents):
             context.run(f"DROP {one.kind} {quote_identifier(one.schema)}.{quote_identifier(one.name)}")
         return run()
@@ -76,8 +76,10 @@ def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
         for one in context.gateway.catalog.definitions
         if one.kind in _SETTINGS and emulated_settings.is_on(context, _SETTINGS[one.kind])
     ]
-    with context.gateway.asking(about_rows=False) as connection:
-        others = [one for one in mentioning(connection, definitions) if _key_of(one.definition) not in gone]
+    with context.gateway.internal_connection(about_rows=False) as connection:
+        others = [
+            one for one in parse_definitions(connection, definitions) if _key_of(one.definition) not in gone
+        ]
     found: list[Definition] = []
     while more := [one.definition for one in others if gone & _named(context, one)]:
         found += more
@@ -86,18 +88,18 @@ def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
     return found
 
 
-def _named(context: Context, known: Mentioning) -> set[_Key]:
-    return {_meant(context, mention, known.schema) for body in known.mentions for mention in body}
+def _named(context: Context, known: ParsedDefinition) -> set[_Key]:
+    return {_resolve(context, mention, known.schema) for body in known.mentions for mention in body}
 
 
-def _meant(context: Context, mention: Mention, schema: str) -> _Key:
+def _resolve(context: Context, mention: Mention, schema: str) -> _Key:
     """Resolve a reference in `schema`, or else in `main`."""
     catalog = context.gateway.catalog
-    beside = _key(context, mention.kind, mention.name, schema)
-    is_there = (mention.kind == "relation" and beside[1:] in {*catalog.tables, *catalog.grouped}) or any(
-        _key_of(one) == beside for one in catalog.definitions
+    in_schema = _key(context, mention.kind, mention.name, schema)
+    is_there = (mention.kind == "relation" and in_schema[1:] in {*catalog.tables, *catalog.grouped}) or any(
+        _key_of(one) == in_schema for one in catalog.definitions
     )
-    return beside if is_there else _key(context, mention.kind, mention.name, "main")
+    return in_schema if is_there else _key(context, mention.kind, mention.name, "main")
 
 
 def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Key:

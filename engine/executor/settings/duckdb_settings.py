@@ -18,11 +18,11 @@ from ...gateway.results.result import Result, columns_of
 from ...parser.configuration import Configuration
 from ...storage import duck
 from ...storage.directory import file_error
-from ...storage.settings import SETTLED
+from ...storage.settings import BASELINE
 from ...types import quote_identifier, quote_string
 from .setting_classes import NEUTRAL, REFUSED, SESSION_ONLY, canonical
 
-_ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, SETTLED))
+_ON_ALL_CONNECTIONS = SESSION_ONLY | frozenset(map(str.lower, BASELINE))
 """A write that runs on a shard has the session's value of these, too."""
 _BY_BYTES = frozenset({"", "binary", "c", "posix", "default"})
 

@@ -11,7 +11,7 @@ from contextlib import closing, contextmanager
 
 from ...errors import DataError, Notice
 from ...gateway.gateway import Gateway
-from ...gateway.user_catalog import KEPT, SEARCHED
+from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...lazy import dataclass
 from ...parser.search_path import SearchPath, names_in_path
 from ...storage import duck
@@ -19,14 +19,14 @@ from ...types import quote_string
 from ..context import Context
 from .setting_classes import ALIASES, WITHOUT_EFFECT, canonical
 
-_OF_NODE = frozenset(
+_NODE_WIDE = frozenset(
     {"lock_configuration", "allowed_configs", "enable_view_dependencies", "enable_macro_dependencies"}
 )
 """These settings have one value for all sessions of a node."""
 DEFAULT_POLICY, CURRENT_POLICY = (f"{one}_transaction_invalidation_policy" for one in ("default", "current"))
 REPLACEMENTS = "python_enable_replacements"
 NAMES = frozenset(
-    {*WITHOUT_EFFECT, *_OF_NODE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
+    {*WITHOUT_EFFECT, *_NODE_WIDE, "preserve_identifier_case", "enable_profiling", "profiling_output"}
     | {DEFAULT_POLICY, CURRENT_POLICY, REPLACEMENTS}
 )
 _NEVER_LOCKED = ("schema", "search_path")
@@ -45,7 +45,7 @@ class Value:
         return f"CAST({quote_string(self.text)} AS {self.type})"
 
 
-def kept_name(name: str) -> str | None:
+def emulated_name(name: str) -> str | None:
     """Return the canonical name of an emulated setting, or None if the setting is not emulated."""
     name = canonical(name)
     return name if name in NAMES else None
@@ -53,27 +53,27 @@ def kept_name(name: str) -> str | None:
 
 def values(context: Context) -> Mapping[str, Value]:
     """Return the emulated settings that are set for a session, under their names and aliases."""
-    found = {**context.gateway.shared(_of_node), **context.kept}
+    found = {**context.gateway.shared(_node_values), **context.kept}
     return found | {alias: found[name] for alias, name in ALIASES.items() if name in found}
 
 
 def is_on(context: Context, name: str) -> bool:
     """Return whether a node-wide Boolean setting is true."""
-    return context.gateway.shared(_of_node).get(name) == Value("true", "BOOLEAN")
+    return context.gateway.shared(_node_values).get(name) == Value("true", "BOOLEAN")
 
 
 def apply(context: Context, name: str, sql: str, *, resets: bool) -> None:
     """Run a SET, RESET or PRAGMA of the emulated setting with this canonical name. Raises errors.Error."""
-    with judge() as connection:
+    with validation_instance() as connection:
         duck.execute(connection, sql)
         if not name.endswith("_on_shutdown"):  # Those names are pragmas, which have no value to show.
-            keep(context, name, None if resets else _value_of(connection, name))
+            store(context, name, None if resets else _value_of(connection, name))
     if name in WITHOUT_EFFECT and not resets:
         context.notices.append(Notice(f'setting "{name}" has no effect: {WITHOUT_EFFECT[name]}'))
 
 
 @contextmanager
-def judge() -> Iterator[duck.Connection]:
+def validation_instance() -> Iterator[duck.Connection]:
     """Yield a scratch DuckDB instance for validating the values of settings."""
     with closing(duck.open_instance(threads=1)) as connection:
         duck.execute(connection, "SET enable_external_access = false")
@@ -87,9 +87,9 @@ def _value_of(connection: duck.Connection, name: str) -> Value | None:
     return None if text is None else Value(text, kind)
 
 
-def keep(context: Context, name: str, value: Value | None) -> None:
+def store(context: Context, name: str, value: Value | None) -> None:
     """Store the validated value of a setting, or reset it for None. Raises errors.Error."""
-    found = context.gateway.shared(_of_node) if name in _OF_NODE else context.kept
+    found = context.gateway.shared(_node_values) if name in _NODE_WIDE else context.kept
     if value is None:
         found.pop(name, None)
     else:
@@ -104,9 +104,9 @@ def show(context: Context) -> None:
     shown |= {"search_path": str(path), "schema": path.current.schema}
     if context.search_path is not None:
         shown[SEARCHED] = ",".join(place.schema.lower() for place in path.searched)
-    sql = f"SET VARIABLE {KEPT} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
+    sql = f"SET VARIABLE {EMULATED_SETTINGS_VARIABLE} = CAST($1 AS MAP(VARCHAR, VARCHAR))"
     duck.execute(context.connections.gateway, sql, [shown])
-    context.connections.repeat_on_shards(KEPT, sql, [shown])
+    context.connections.repeat_on_shards(EMULATED_SETTINGS_VARIABLE, sql, [shown])
 
 
 def check_unlocked(context: Context, name: str) -> None:
@@ -126,5 +126,5 @@ def check_unlocked(context: Context, name: str) -> None:
         )
 
 
-def _of_node(_: Gateway) -> dict[str, Value]:
+def _node_values(_: Gateway) -> dict[str, Value]:
     return {}

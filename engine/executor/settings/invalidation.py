@@ -13,7 +13,7 @@ from ...gateway.results.row_source import BATCH_ROWS
 from ...parser.classify import StatementKind
 from ...parser.statement import Statement
 from ..context import Context
-from ..dml.subtransactions import trying
+from ..dml.subtransactions import under_savepoint
 from .emulated_settings import CURRENT_POLICY, DEFAULT_POLICY
 
 _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
@@ -31,7 +31,7 @@ def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Resu
         or Statement(sql).kind is StatementKind.TRANSACTION
     ):
         return run()
-    with trying(context):
+    with under_savepoint(context):
         result = run()
         if not result.keep(BATCH_ROWS):
             result.move(context.gateway.scratch.path)

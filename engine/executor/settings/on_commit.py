@@ -17,7 +17,7 @@ from ...parser.statement import Statement
 from ...storage import duck
 from ...types import quote_identifier
 from ..context import Context
-from ..dml.temporary import note_temporaries
+from ..dml.temporary import record_temporaries
 
 _STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DROP TABLE"}
 
@@ -33,7 +33,7 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
         )
     name = folded(statement.name[-1])
     is_there = statement.if_exists and name in context.temporaries
-    result = run(statement.in_words(sql))
+    result = run(statement.with_text(sql))
     if not is_there:
         context.on_commit.pop(name, None)
         if action in _STATEMENTS:
@@ -41,16 +41,16 @@ def create(context: Context, statement: Statement, run: Callable[[Statement], Re
     return result
 
 
-def catch_up(context: Context) -> None:
+def run_pending_actions(context: Context) -> None:
     """Run the ON COMMIT actions of the last transaction, before a client statement. Raises errors.Error."""
     transaction = context.connections.transactions.explicit
     for name, (action, used_in) in list(context.on_commit.items()):
         if transaction is not None and used_in is transaction:
             continue
-        note_temporaries(context)
+        record_temporaries(context)
         if name in context.temporaries:
             duck.execute(context.connections.gateway, f"{action} temp.main.{quote_identifier(name)}")
-            note_temporaries(context)
+            record_temporaries(context)
         if name in context.temporaries:
             context.on_commit[name] = action, transaction
         else:

@@ -10,7 +10,7 @@ from ...gateway.home import HOME
 from ...gateway.user_catalog import SCHEMA as LISTS
 from ...parser.configuration import Configuration
 from ...parser.names import name_at
-from ...parser.search_path import MAIN, Place, SearchPath, names_in_path
+from ...parser.search_path import MAIN, PathEntry, SearchPath, names_in_path
 from ...parser.statement import Statement
 from ...storage import duck
 from ..context import Context
@@ -66,7 +66,7 @@ def leave_dropped(context: Context, statement: Statement) -> None:
         return
     *database, schema = (part.lower() for part in statement.name)
     if (database or [HOME], schema) == ([path.current.database.lower() or HOME], path.current.schema.lower()):
-        take_path(context, SearchPath((Place(path.current.database, MAIN),)))
+        take_path(context, SearchPath((PathEntry(path.current.database, MAIN),)))
 
 
 def check_is_not_current(context: Context, statement: Statement) -> None:
@@ -94,12 +94,12 @@ def _names(connection: duck.Connection, parsed: Configuration) -> list[tuple[str
     return names_in_path(given_value(connection, parsed) or "")
 
 
-def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> Place:
+def _place(name: tuple[str, ...], current: str, schemas: set[tuple[str, str]]) -> PathEntry:
     """Resolve a path entry. A schema of the `current` database takes precedence over a database of that name."""
     if len(name) == 1:
-        candidates = [Place(current, name[0]), Place(name[0], MAIN)]
+        candidates = [PathEntry(current, name[0]), PathEntry(name[0], MAIN)]
     else:
-        candidates = [Place(*name)] if len(name) == 2 else []
+        candidates = [PathEntry(*name)] if len(name) == 2 else []
     for place in candidates:
         is_builtin = place.schema.lower() in ("pg_catalog", "information_schema")
         if is_builtin or ((place.database or HOME).lower(), place.schema.lower()) in schemas:

@@ -58,11 +58,11 @@ _DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
 def switch(context: Context, parsed: Configuration) -> None:
     """Run a SET, RESET or PRAGMA of one of `SWITCHES`. Raises errors.Error."""
     before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
-    with emulated_settings.judge() as judge:
+    with emulated_settings.validation_instance() as validator:
         if FORMAT in before:  # DuckDB rejects a file name that does not match the format.
-            duck.execute(judge, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
+            duck.execute(validator, f"SET {FORMAT} = {quote_string(before[FORMAT])}")
         # The resulting value cannot be queried, because DuckDB would write a profile of that query.
-        duck.execute(judge, parsed.text)
+        duck.execute(validator, parsed.text)
     form, output = before.get(FORMAT), before.get(OUTPUT)
     name, value = parsed.name, given_value(context.connections.gateway, parsed)
     if name.endswith("_output"):
@@ -74,8 +74,8 @@ def switch(context: Context, parsed: Configuration) -> None:
     silently = f"RESET {FORMAT}" if form is None else f"SET {FORMAT} = '{_SILENT}'"
     duck.execute(context.connections.gateway, silently)
     context.connections.repeat_on_shards(PROFILING, silently)
-    emulated_settings.keep(context, FORMAT, None if form is None else emulated_settings.Value(form))
-    emulated_settings.keep(context, OUTPUT, emulated_settings.Value(output) if output else None)
+    emulated_settings.store(context, FORMAT, None if form is None else emulated_settings.Value(form))
+    emulated_settings.store(context, OUTPUT, emulated_settings.Value(output) if output else None)
 
 
 def call(context: Context, sql: str, parsed: Call) -> Result:
@@ -127,12 +127,12 @@ def _write(
             context.notices.append(Notice(text.rstrip()))
             return
         # Write through DuckDB, whose settings decide which files are allowed.
-        with context.gateway.asking(about_rows=False) as connection:
+        with context.gateway.internal_connection(about_rows=False) as connection:
             copy = f"COPY (SELECT encode($1::VARCHAR)) TO {quote_string(output.text)} (FORMAT blob)"
             duck.execute(connection, copy, [text])
     except Error as error:
-        told = f"could not write the profile: {error.message}"
-        context.notices.append(Notice(told, sqlstate="01000", severity="WARNING"))
+        message = f"could not write the profile: {error.message}"
+        context.notices.append(Notice(message, sqlstate="01000", severity="WARNING"))
 
 
 def _profile(statement: str, time_s: float, source: duck.Connection | None, form: str) -> str:

@@ -9,7 +9,7 @@ classified, and a test lists such settings.
 
 from __future__ import annotations
 
-from ...access.harmless import words
+from ...access.allowlist import words
 
 ALIASES = {
     "__delta_only_variant_encoding_enabled": "debug_delta_only_variant_encoding_enabled",

@@ -20,7 +20,7 @@ from ...transactions.write_set import WriteSet
 from ...types import Parameters, quote_identifier
 from ..shards.binding import ROWS_PREFIX, rows_name
 from ..shards.names import shard_table
-from .reach import reached
+from .referenced_names import reachable_tables
 
 
 class MemtableOverlay:
@@ -41,7 +41,7 @@ class MemtableOverlay:
     def show(self, sql: str | None = None) -> None:
         """Create the views of the tables that a query may read, or of all. Raises errors.Error."""
         tables = [self._catalog.tables[key] for key in self._missing]
-        for table in tables if sql is None else reached(sql, self._catalog, tables):
+        for table in tables if sql is None else reachable_tables(sql, self._catalog, tables):
             branches = (
                 _rows_on(self._connection, table, shard, self._writes[number])
                 for shard, number in enumerate(table.placements)

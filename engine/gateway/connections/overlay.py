@@ -7,7 +7,7 @@ tables, so a temporary view shadows the row view of each written table.
 
 Where possible, only a fragment's output is copied, and an unwritten table never is. `close` drops all temporary
 objects. No statement that might fail to bind runs on a writer, since that would abort its transaction. `transactions`
-manages snapshots and access, and `carrying.py` copies the rows.
+manages snapshots and access, and `row_transfer.py` copies the rows.
 
 The gateway connection may be in any transaction, but must have no open result:
 
@@ -37,9 +37,9 @@ from ...types import Parameters, quote_identifier
 from ..shards.aggregate_states import as_values, cast_list, has_states
 from ..shards.binding import attached_sql, attached_text, rows_name, union_of
 from ..shards.names import shard_table
-from .carrying import Source, bring, make_like
-from .reach import reached
-from .transport import can_be_carried
+from .referenced_names import reachable_tables
+from .row_transfer import Source, make_like, transfer_rows
+from .transport import is_transferable
 
 if TYPE_CHECKING:
     from ..gateway import Gateway
@@ -97,24 +97,24 @@ class Overlay:
         check_parameters(attached_sql(plan), parameters)
         self._parameters = parameters
         if plan.reads_more or self._has_own_names or self._gateway.calls_macro(text):
-            self.show_reached(text)
+            self.overlay_tables(text)
         bound = {fragment.name: self._union(fragment) for fragment in fragments}
         sql = plan.merge_sql(lambda fragment: f"({bound[fragment.name]})")
         return sql, parameters_in(sql, parameters)
 
     def over_views(self, text: str, parameters: Parameters) -> tuple[str, Parameters]:
         """Prepare the overlay like `bind`, for SQL that runs unchanged."""
-        self.show_reached(text)
+        self.overlay_tables(text)
         return text, parameters
 
-    def show_reached(self, text: str) -> None:
+    def overlay_tables(self, text: str) -> None:
         """Make the transaction's writes visible to the SQL `text` on the gateway connection. Raises errors.Error.
 
         This covers tables that it reads under any name, also through views and macros.
         """
         catalog = self._gateway.catalog
         tables = catalog.ready_tables()
-        for table in tables if self._has_own_names else reached(text, catalog, tables):
+        for table in tables if self._has_own_names else reachable_tables(text, catalog, tables):
             shards = range(table.strategy.shard_count)
             if table.key in self._shown or not any(self.is_changed(table, shard) for shard in shards):
                 continue
@@ -160,9 +160,9 @@ class Overlay:
             if has_states(columns):  # Aggregate states travel as plain values, which the INSERT casts back.
                 columns = list(as_values(self._connection, copy, columns))
                 query = f"SELECT {cast_list(columns)} FROM ({query})"
-            if not can_be_carried(columns, {}):
+            if not is_transferable(columns, {}):
                 raise _not_carried(table)
-            bring(self._connection, copy, [(self._written[table.placements[shard]], query)], columns)
+            transfer_rows(self._connection, copy, [(self._written[table.placements[shard]], query)], columns)
             self._copies[key] = copy
         return self._copies[key]
 
@@ -201,7 +201,7 @@ class Overlay:
         # Bind at the gateway first, so that invalid SQL cannot abort a writer's transaction.
         columns = make_like(self._connection, rows, attached_text(fragment, own[0]), self._parameters)
         is_collated = fragment.collates() or any(self._is_collated(table) for table in _tables_in(fragment))
-        if not can_be_carried(columns, states) or (states and is_collated):
+        if not is_transferable(columns, states) or (states and is_collated):
             return [self._here(fragment, shard) for shard in own]
         with ExitStack() as lent:
             sources: list[Source] = []
@@ -210,8 +210,8 @@ class Overlay:
                 names = self._lend(fragment, writer, lent)
                 if names is None:
                     return [self._here(fragment, shard) for shard in own]
-                sources.append((writer, _there(fragment, shard, names)))
-            bring(self._connection, rows, sources, columns, states, self._parameters)
+                sources.append((writer, _writer_sql(fragment, shard, names)))
+            transfer_rows(self._connection, rows, sources, columns, states, self._parameters)
         return [f"SELECT * FROM {rows}"]
 
     def _lend(self, fragment: Fragment, writer: duck.Connection, lent: ExitStack) -> dict[str, str] | None:
@@ -225,9 +225,9 @@ class Overlay:
             copy = names[name] = f"temp.duckraft_own_{next(_numbers)}"
             lent.callback(_drop, writer, f"TABLE IF EXISTS {copy}")
             columns = make_like(writer, copy, select + name)
-            if not can_be_carried(columns, {}):
+            if not is_transferable(columns, {}):
                 return None
-            bring(writer, copy, [(self._connection, select + self.relation(table, 0))], columns)
+            transfer_rows(writer, copy, [(self._connection, select + self.relation(table, 0))], columns)
         return names
 
 
@@ -237,7 +237,7 @@ def _drop(connection: duck.Connection, what: str) -> None:
         duck.clean_up(connection, f"DROP {what}")
 
 
-def _there(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
+def _writer_sql(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
     """Return a fragment's SQL for one shard, to run on its writer. `lent` maps reference tables to their copies."""
 
     def name_of(table: Table) -> str:

@@ -11,22 +11,22 @@ from dataclasses import replace
 
 from ...errors import ProgrammingError
 from ...lazy import dataclass
-from .key_checking import CheckingState
+from .deferred_checks import DeferredChecks
 
 
 @dataclass(frozen=True, slots=True)
 class Savepoint:
     """A `Savepoint` captures the state of a transaction.
 
-    `marks` has the operation count of each shard's writer, and `level` the number of DDL levels (`defining.py`).
-    `beside` is the position in `Beside`, and `checks` is the state of the deferred checks.
+    `marks` has the operation count of each shard's writer, and `level` the number of DDL levels (`session_ddl.py`).
+    `beside` is the position in `UndoLog`, and `checks` is the state of the deferred checks.
     """
 
     name: str
     marks: Mapping[int, int]
     level: int
     beside: int
-    checks: CheckingState
+    checks: DeferredChecks
 
 
 class Savepoints:
@@ -61,7 +61,7 @@ class Savepoints:
         del self._made[at + 1 :]
         return self._made[at]
 
-    def change_checks(self, change: Callable[[CheckingState], CheckingState]) -> None:
+    def change_checks(self, change: Callable[[DeferredChecks], DeferredChecks]) -> None:
         """Apply a function to the deferred checks of every savepoint."""
         self._made = [replace(one, checks=change(one.checks)) for one in self._made]
 

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing, contextmanager, suppress
 from typing import TYPE_CHECKING
 
-from ...access.closed_files import closed
+from ...access.file_guard import guarded_search_path
 from ...errors import Error, Notice
 from ...storage import duck, settings, shard
 from ...storage.error_monitor import OUT_OF_MEMORY
@@ -27,8 +27,8 @@ from .transactions import SessionTransactions
 if TYPE_CHECKING:
     from ...storage.row_writes import Filters
     from ..participants.interface import Remote
-    from .handed_rows import HandedRows
     from .row_guard import RowGuard
+    from .uploaded_rows import UploadedRows
 
 PROFILING = "duckraft_profiling"
 """This is the key of the setting that turns profiling on or off for all connections of a session."""
@@ -80,8 +80,8 @@ class SessionConnections:
         """This is the participant for distributed tables, if the database has replication groups."""
         self.row_guards: Mapping[tuple[str, str], RowGuard] = {}
         """These guards apply to the writes of the running statement, by table."""
-        self.handed_rows: HandedRows | None = None
-        """The running statement reads these rows as the table `HANDED_IN`."""
+        self.handed_rows: UploadedRows | None = None
+        """The running statement reads these rows as the table `INPUT_ROWS`."""
         self.prefers_reference = False
         """If this is true, tables created without a sharding clause are reference tables."""
 
@@ -116,7 +116,9 @@ class SessionConnections:
         return connection
 
     def _set_path(self, connection: duck.Connection, path: str) -> None:
-        duck.execute(connection, f"SET search_path = '{path if self._may_read_files else closed(path)}'")
+        duck.execute(
+            connection, f"SET search_path = '{path if self._may_read_files else guarded_search_path(path)}'"
+        )
 
     def permit_files(self, *, is_permitted: bool) -> None:
         """Allow or forbid reading files on these connections from now on. Raises errors.Error."""
@@ -163,11 +165,11 @@ class SessionConnections:
         return closing(self._new(number, self._may_read_files if may_read_files is None else may_read_files))
 
     @contextmanager
-    def trying(self) -> Iterator[duck.Connection]:
+    def probe_connection(self) -> Iterator[duck.Connection]:
         """Yield a gateway connection for SQL that may fail: a separate one if an error would end a held snapshot."""
         if self.snapshots.is_held:
-            with self.reader(None) as beside:
-                yield beside
+            with self.reader(None) as separate:
+                yield separate
         else:
             yield self.gateway
 
@@ -183,10 +185,12 @@ class SessionConnections:
             duck.execute(connection, sql, parameters)
         path = "memory.main" if number is None else shard.search_path(number)
         if number is not None or not may_read_files:
-            duck.execute(connection, f"SET search_path = '{path if may_read_files else closed(path)}'")
+            duck.execute(
+                connection, f"SET search_path = '{path if may_read_files else guarded_search_path(path)}'"
+            )
         return connection
 
-    def give_away(self, source: object) -> duck.Connection:
+    def detach_connection(self, source: object) -> duck.Connection:
         """Detach a connection from the session for a result that still reads from it. The recipient must close it.
 
         `source` is a connection of this session, or a row source that uses the gateway connection. The session gets a
@@ -234,7 +238,7 @@ class SessionConnections:
             "progress_bar" in sql.lower() for sql, _ in self._settings.values()
         ):
             return
-        duck.execute(connection, duck.TELL_PROGRESS)
+        duck.execute(connection, duck.ENABLE_PROGRESS)
         current = (self.gateway, *self._shards.values())
         self._watched = [one for one in self._watched if any(one is other for other in current)] + [
             connection
@@ -261,8 +265,8 @@ class SessionConnections:
         """Interrupt all connections of the session."""
         for connection in (self._gateway, *list(self._shards.values())):
             duck.interrupt(connection)
-        for tell in list(self.on_interrupt):
-            tell()
+        for callback in list(self.on_interrupt):
+            callback()
 
     def close(self) -> None:
         """Roll back any open transaction, and close all connections that the session still owns."""

@@ -28,7 +28,7 @@ from ...transactions.locks import Mode, relation
 from ...transactions.transaction import State, Transaction
 from ...transactions.transactions import Transactions, tables_of
 from ...transactions.writer import ShardWriter
-from ..shards.snapshot_start import look
+from ..shards.snapshot_start import start_snapshot
 
 if TYPE_CHECKING:
     from ...storage.row_writes import Filters
@@ -55,9 +55,9 @@ class SessionSnapshots:
         """The snapshot of this connection lasts until `end_reading`."""
         self._held: list[duck.Connection] = []
         """The snapshots of these connections last until the transaction ends, or until `let_go`."""
-        self._behind: list[ShardWriter] = []
+        self._stale_writers: list[ShardWriter] = []
         """`hold_now` has restarted these writers, which lack their writes until `catch_up`."""
-        self.along: duck.Connection | None = None
+        self.companion: duck.Connection | None = None
         """This connection from `begin_snapshot` joins every snapshot that the session holds."""
         self.layout = 0
         """This layout number was current when the held snapshots were taken."""
@@ -79,7 +79,7 @@ class SessionSnapshots:
         transaction = self._explicit
         if transaction is None:
             return
-        if self._stands_still(transaction):
+        if self._shares_snapshot(transaction):
             self._hold(transaction)
         else:
             self.refresh(transaction, None, touched)
@@ -110,7 +110,7 @@ class SessionSnapshots:
             transaction.snapshot = None
         self._hold(transaction, is_gateway_only=is_gateway_only)
 
-    def take_anew(self, transaction: Transaction) -> None:
+    def retake(self, transaction: Transaction) -> None:
         """Renew the snapshots of a REPEATABLE READ transaction after its own DDL or a ROLLBACK TO has ended them.
 
         Tables that other transactions have written meanwhile are added to `unseen`. Raises errors.Error.
@@ -155,8 +155,8 @@ class SessionSnapshots:
 
     def catch_up(self) -> None:
         """Replay the writes of the writers that `hold_now` has restarted. Raises errors.Error."""
-        if self._behind:
-            behind, self._behind = self._behind, []
+        if self._stale_writers:
+            behind, self._stale_writers = self._stale_writers, []
             self._rebuild(behind)
 
     def let_go(self, *, keeps_changes: bool = True) -> None:
@@ -165,12 +165,12 @@ class SessionSnapshots:
         `keeps_changes=False` skips `catch_up`, for writers that are about to restart anyway.
         """
         transaction = self._explicit
-        if self._held and transaction is not None and transaction.isolation.sees_anew:
+        if self._held and transaction is not None and transaction.isolation.has_statement_snapshots:
             self._end_held("COMMIT")
             transaction.redefined = None
         if keeps_changes:
             self.catch_up()
-        self._behind.clear()
+        self._stale_writers.clear()
 
     @property
     def is_held(self) -> bool:
@@ -192,7 +192,7 @@ class SessionSnapshots:
         """Return whether the next query reads only committed rows, on a snapshot of its own."""
         current = self._current()
         return self._reading is None and (
-            current is None or not (current.implicit or current.writers or self._stands_still(current))
+            current is None or not (current.implicit or current.writers or self._shares_snapshot(current))
         )
 
     def on_shard(self, number: int, filters: Filters = None) -> duck.Connection:
@@ -224,7 +224,7 @@ class SessionSnapshots:
         """
         gate = self._shared.gate
         transaction = self._explicit
-        if transaction is not None and self._stands_still(transaction):
+        if transaction is not None and self._shares_snapshot(transaction):
             self._hold(transaction)
             run()
             return
@@ -262,7 +262,7 @@ class SessionSnapshots:
     def begin_together(self, numbers: Collection[int]) -> None:
         """Begin a consistent snapshot of these shards at the gateway, until `end_reading`. Raises errors.Error."""
         transaction = self._explicit
-        if transaction is not None and self._stands_still(transaction):
+        if transaction is not None and self._shares_snapshot(transaction):
             self._hold(transaction)
             return
         self._admit(numbers)
@@ -284,7 +284,8 @@ class SessionSnapshots:
 
     @contextmanager
     def overlaid(self) -> Iterator[None]:
-        """Run a block that only queries the gateway's views like `one_moment`, without waiting for a checkpoint."""
+        """Run a block that only queries the gateway's views like `consistent_snapshot`, without waiting for a
+        checkpoint."""
         self.read_overlaid(list(self._shared.stores), None, self._connections.transactions.check_layout)
         try:
             yield
@@ -311,10 +312,10 @@ class SessionSnapshots:
         with self._shared.gate.snapshot():
             duck.begin(connection)
             if self._shared.stores:
-                look(connection, list(self._shared.stores))
+                start_snapshot(connection, list(self._shared.stores))
 
     @contextmanager
-    def one_moment(self) -> Iterator[None]:
+    def consistent_snapshot(self) -> Iterator[None]:
         """Run the block with a consistent snapshot of all shards on the gateway connection. Raises errors.Error.
 
         A transaction that has written keeps the snapshots of its writers instead. Objects that the block creates become
@@ -335,7 +336,7 @@ class SessionSnapshots:
             raise
         self.end_reading(must_commit=True)
 
-    def look_together(self) -> None:
+    def sync_with_writers(self) -> None:
         """Synchronize the snapshots of the writers and the gateway connection, until `end_reading`.
 
         This is for statements that read through both, in a transaction that has written. Raises errors.Error.
@@ -348,26 +349,26 @@ class SessionSnapshots:
         self,
         numbers: Collection[int],
         in_turn: Callable[[Callable[[], None]], None] = lambda look: look(),
-        beside: Collection[int] = (),
+        other_shards: Collection[int] = (),
     ) -> dict[int, duck.Connection]:
         """Return a connection to each of these shards, on a consistent snapshot that the gateway connection shares.
 
         The caller must return them with `give_back`. `in_turn` decides when, and in which thread, the function that
-        takes the snapshots runs. Every connection also sees the shards in `beside`. Raises errors.Error.
+        takes the snapshots runs. Every connection also sees the shards in `other_shards`. Raises errors.Error.
         """
         transaction = self._explicit
-        if transaction is not None and self._stands_still(transaction):
+        if transaction is not None and self._shares_snapshot(transaction):
             self._hold(transaction)
             return {number: self._connections.shard(number) for number in numbers}
-        self._admit({*numbers, *beside})
+        self._admit({*numbers, *other_shards})
         made = {number: self._connections.new_shard(number) for number in numbers}
 
         def begin() -> None:
-            with self._shared.gate.snapshot({*numbers, *beside}):
+            with self._shared.gate.snapshot({*numbers, *other_shards}):
                 self._begin_reading(self._connections.gateway, numbers)
                 for number, connection in made.items():
                     duck.begin(connection)
-                    look(connection, {number, *beside})
+                    start_snapshot(connection, {number, *other_shards})
 
         try:
             in_turn(begin)
@@ -456,7 +457,7 @@ class SessionSnapshots:
 
     def release(self, verb: str) -> None:
         """End the snapshots of a transaction that has ended, or is being prepared and has staged its writes."""
-        self._behind.clear()
+        self._stale_writers.clear()
         self._end_held(verb)
         if (transaction := self._current()) is not None:
             transaction.pinned_shards = frozenset()
@@ -478,14 +479,14 @@ class SessionSnapshots:
         self._reading = connection
         try:
             duck.begin(connection)
-            look(connection, numbers)
+            start_snapshot(connection, numbers)
         except BaseException:
             self.end_reading()
             raise
 
     def _admit(self, numbers: Collection[int]) -> None:
         """Wait while compaction drains the readers of one of these shards, unless the session may be among them."""
-        if not self._held and self._reading is None and self.along is None:
+        if not self._held and self._reading is None and self.companion is None:
             self._shared.pins.admit_scan(numbers)
 
     def _commits_of(self, writer: ShardWriter) -> tuple[int, int, int]:
@@ -493,7 +494,7 @@ class SessionSnapshots:
         shared = self._shared
         return writer.store.commits, shared.stores[REFERENCE_SHARD].commits, shared.schema_changes
 
-    def _stands_still(self, transaction: Transaction) -> bool:
+    def _shares_snapshot(self, transaction: Transaction) -> bool:
         """Return whether the transaction's statements share one snapshot."""
         return bool(self._held) or transaction.isolation is Isolation.REPEATABLE_READ
 
@@ -514,15 +515,15 @@ class SessionSnapshots:
             self._held = [self._connections.gateway, *unwritten.values()]
             try:
                 duck.begin(self._connections.gateway)
-                look(self._connections.gateway, numbers)
+                start_snapshot(self._connections.gateway, numbers)
                 for number, connection in unwritten.items():
                     duck.begin(connection)
                     self._shared.stores[number].look(connection)
                 self._hold_writers(transaction)
-                if self.along is not None:
-                    duck.execute(self.along, "COMMIT")
-                    duck.begin(self.along)
-                    look(self.along, numbers)
+                if self.companion is not None:
+                    duck.execute(self.companion, "COMMIT")
+                    duck.begin(self.companion)
+                    start_snapshot(self.companion, numbers)
             except BaseException:
                 self._end_held("ROLLBACK")
                 raise
@@ -538,7 +539,7 @@ class SessionSnapshots:
             if writer.base == self._commits_of(writer):
                 writer.store.look(writer.connection)  # The writer may have deferred its snapshot.
                 continue
-            if writer not in self._behind:
-                self._behind.append(writer)
+            if writer not in self._stale_writers:
+                self._stale_writers.append(writer)
             writer.roll_back()
             self.begin_writer(writer)

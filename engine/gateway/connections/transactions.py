@@ -24,7 +24,7 @@ from ...errors import (
     SerializationError,
     invariant,
 )
-from ...monitoring.recorder import note_phases
+from ...monitoring.recorder import record_commit_phases
 from ...parser.isolation import Isolation
 from ...storage import duck
 from ...storage.settings import Settings
@@ -37,23 +37,23 @@ from ...transactions.transactions import Transactions, is_table_lock, rows_of
 from ...transactions.writer import ShardWriter
 from ..shards.names import shard_table
 from ..shards.stub_tables import numbered_view
-from .beside import Beside
-from .defining import Defining
-from .key_checking import Check, CheckingState, KeyChecking
-from .preparing import Preparing
+from .deferred_checks import Check, CheckScheduler, DeferredChecks
+from .prepared_transactions import TransactionPreparer
 from .savepoints import Savepoint, Savepoints
+from .session_ddl import SessionDdl
 from .snapshots import SessionSnapshots
 from .table_locks import DdlScope, FindUses, Lock, Uses, check_not_redefined
+from .undo_log import UndoLog
 from .write_sets import SessionWriteSets
 
 if TYPE_CHECKING:
-    from ...transactions.waiting import IfTaken
+    from ...transactions.lock_manager import WaitPolicy
     from ..gateway import Gateway
     from .locked_rows import LockedRows
     from .overlay import Overlay
     from .session_connections import SessionConnections
 
-_NO_WAY_BACK = frozenset({DeadlockError.sqlstate, SerializationError.sqlstate})
+_FATAL_SQLSTATES = frozenset({DeadlockError.sqlstate, SerializationError.sqlstate})
 """Errors with these SQLSTATEs abort the whole transaction, regardless of its savepoints."""
 _TRANSACTION_FAILED = "current transaction is aborted, commands ignored until end of transaction block"
 
@@ -87,11 +87,11 @@ class SessionTransactions:
         """This overlay has the transaction's earlier writes while a write runs at the gateway."""
         self._savepoints = Savepoints()
         self._began_at = 0
-        self.keys = KeyChecking(self)
+        self.keys = CheckScheduler(self)
         self.write_sets = SessionWriteSets(self, connections)
-        self.preparing = Preparing(self)
-        self.beside = Beside()
-        self.definitions = Defining(self, self._savepoints, before_commit)
+        self.preparer = TransactionPreparer(self)
+        self.beside = UndoLog()
+        self.definitions = SessionDdl(self, self._savepoints, before_commit)
         self.check_layout: Callable[[], None] = lambda: None
         """This hook raises if the running statement was planned for rows that have moved since."""
         self.check_version: Callable[[], None] = lambda: None
@@ -115,7 +115,7 @@ class SessionTransactions:
     def begin(self, isolation: Isolation, *, read_only: bool, waits: bool = True) -> Transaction:
         """Begin an explicit transaction, and return it. `Transactions.begin` describes `waits`."""
         invariant(self.current is None, "a transaction begins when none is open")
-        self.beside.has_lasting = False
+        self.beside.has_attached_writes = False
         self._began_at = key_map.tick()
         self.current = begun = self.shared.begin(self.session, isolation, read_only=read_only, waits=waits)
         return begun
@@ -132,7 +132,7 @@ class SessionTransactions:
             transaction is not None
             and transaction.state is State.ACTIVE
             and transaction.failure is None
-            and transaction.isolation.sees_anew
+            and transaction.isolation.has_statement_snapshots
             and self.definitions.transaction is None
             and not (transaction.writers or transaction.defines or self.keys.state().waiting)
             and self.snapshots.is_idle
@@ -183,7 +183,7 @@ class SessionTransactions:
         self._finish_checks(transaction)
         # It acquires no more locks on rows, so it stays serializable without these.
         self.shared.locks.release_revocable(transaction.id)
-        if self.shared.binds(transaction, counts_advisory=False):
+        if self.shared.is_tied_to_node(transaction, counts_advisory=False):
             self.lock_tables()  # Block DDL, so that its operations mean the same whenever they are applied.
         else:  # DDL need not wait for a transaction that has only read.
             for resource in filter(is_table_lock, self.shared.locks.held(transaction.id)):
@@ -191,7 +191,7 @@ class SessionTransactions:
         if transaction.has_written:
             check_new_rows(transaction.writers, self.shared.indexes_written(transaction))
         for writer in transaction.writers.values():
-            self.preparing.stage(transaction, writer, self._connections)
+            self.preparer.stage(transaction, writer, self._connections)
         interruption.decide()
         self._release("COMMIT")  # The session's temporary objects persist.
         if transaction.snapshot is not None:
@@ -205,7 +205,7 @@ class SessionTransactions:
         try:
             yield from self.shared.commit_task(transaction)
         finally:
-            note_phases(transaction.phases)
+            record_commit_phases(transaction.phases)
 
     def roll_back(self) -> None:
         """Roll back the current transaction, in whatever state it is. Raises errors.Error."""
@@ -232,7 +232,7 @@ class SessionTransactions:
             return
         if not transaction.is_open:
             return
-        if self.can_go_back(error):
+        if self.can_roll_back_to_savepoint(error):
             transaction.state = State.SAVED
             self.snapshots.end_reading()
             return
@@ -263,7 +263,7 @@ class SessionTransactions:
             raise InternalError("statement requires a transaction, but none is open")
         return self.current
 
-    def lock(self, targets: Iterable[LockedRows], *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+    def lock(self, targets: Iterable[LockedRows], *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
         """Lock the rows that a statement may write, and then refresh its snapshots.
 
         Return False if a row was skipped. Raises errors.Error.
@@ -314,7 +314,7 @@ class SessionTransactions:
         transaction = self.current
         if transaction is None or (self.is_remote and not reads):
             return
-        if not (reads and transaction.isolation.sees_anew):
+        if not (reads and transaction.isolation.has_statement_snapshots):
             self._lock_tables(transaction, uses)
         if not reads and transaction.writers:
             self.snapshots.follow_ddl(transaction)
@@ -373,11 +373,11 @@ class SessionTransactions:
         """Return the names of the open transaction's savepoints, oldest first."""
         return self._savepoints.names
 
-    def can_go_back(self, error: BaseException | None) -> bool:
+    def can_roll_back_to_savepoint(self, error: BaseException | None) -> bool:
         """Return whether the transaction can roll back to a savepoint after this error, and so keeps its locks."""
         if not self._savepoints or self.explicit is None or self.explicit.failure is not None:
             return False
-        return not (isinstance(error, Error) and error.sqlstate in _NO_WAY_BACK)
+        return not (isinstance(error, Error) and error.sqlstate in _FATAL_SQLSTATES)
 
     def savepoint(self, name: str) -> None:
         """Create a savepoint. Raises errors.Error."""
@@ -413,16 +413,16 @@ class SessionTransactions:
         if transaction.snapshot is None:
             self.snapshots.refresh(transaction, None)
         else:
-            self.snapshots.take_anew(transaction)
+            self.snapshots.retake(transaction)
         transaction.state = State.ACTIVE
 
     def drop_deferred(self) -> list[str]:
         """Discard all deferred checks, also those in savepoints, and return the names of their constraints."""
         names: set[str] = set()
 
-        def drop(state: CheckingState) -> CheckingState:
+        def drop(state: DeferredChecks) -> DeferredChecks:
             names.update(check.name for check in state.waiting.values())
-            return CheckingState(modes=state.modes)
+            return DeferredChecks(modes=state.modes)
 
         self._change_checks(drop)
         return sorted(names)
@@ -430,9 +430,9 @@ class SessionTransactions:
     def add_deferred(self, checks: Iterable[Check]) -> None:
         """Defer these checks until COMMIT, even if the transaction rolls back to a savepoint."""
         added = {check.about: check for check in checks}
-        self._change_checks(lambda state: CheckingState({**state.waiting, **added}, state.modes))
+        self._change_checks(lambda state: DeferredChecks({**state.waiting, **added}, state.modes))
 
-    def _change_checks(self, change: Callable[[CheckingState], CheckingState]) -> None:
+    def _change_checks(self, change: Callable[[DeferredChecks], DeferredChecks]) -> None:
         self.keys.restore(change(self.keys.state()))
         self._savepoints.change_checks(change)
 
@@ -442,7 +442,7 @@ class SessionTransactions:
     def defining(
         self, scope: Callable[[], DdlScope], wait: Callable[[DdlScope], object] | None = None
     ) -> Iterator[DdlScope]:
-        """Hold the locks for DDL outside a transaction block, as `Defining.lock` takes them. Raises errors.Error."""
+        """Hold the locks for DDL outside a transaction block, as `SessionDdl.lock` takes them. Raises errors.Error."""
         invariant(self.explicit is None, "a transaction changes definitions by way of `definitions`")
         transaction = self.shared.begin(self.session, read_only=self.default_read_only, implicit=True)
         try:
@@ -473,7 +473,7 @@ class SessionTransactions:
     @contextmanager
     def implicit(self, statement: str, *, waits: bool) -> Iterator[Transaction]:
         """Begin a transaction for one statement, and roll it back unless the block has committed it."""
-        interruption.go_on()
+        interruption.allow_cancel()
         transaction = self.current = self.shared.begin(
             self.session, read_only=self.default_read_only, implicit=True, statement=statement, waits=waits
         )
@@ -513,13 +513,13 @@ class SessionTransactions:
             is_collated=is_collated,
         )
 
-    def show_own(self, text: str) -> None:
+    def overlay_own_writes(self, text: str) -> None:
         """Make the transaction's earlier writes visible to SQL that a write runs at the gateway.
 
         Raises errors.Error.
         """
         if self.own is not None:
-            self.own.show_reached(text)
+            self.own.overlay_tables(text)
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
         """Return the relation through which a write reads a table's shard at the gateway, and its rowid column."""

@@ -28,7 +28,7 @@ States = Mapping[str, str]
 """This maps each aggregate state column to an SQL template that rebuilds the state from the received value."""
 
 
-def can_be_carried(columns: Sequence[Column], states: States) -> bool:
+def is_transferable(columns: Sequence[Column], states: States) -> bool:
     """Return whether Arrow can transfer all these columns, with casts at both ends where necessary.
 
     A state with enums is excluded, since it may contain an empty list of them.
@@ -51,14 +51,14 @@ def are_changed(columns: Sequence[Column]) -> bool:
     return any(_CHANGED.search(_QUOTED.sub("", column.type)) for column in columns)
 
 
-def leaving(columns: Sequence[Column]) -> str:
+def encoding_list(columns: Sequence[Column]) -> str:
     """Return the select list that encodes these columns for Arrow."""
-    return ", ".join(_leaving(column) for column in columns)
+    return ", ".join(_encoded(column) for column in columns)
 
 
-def arrived(columns: Sequence[Column], states: States) -> str:
+def decoding_list(columns: Sequence[Column], states: States) -> str:
     """Return the select list that restores the original types of columns received as Arrow."""
-    return ", ".join(_arrived(column, states.get(column.name)) for column in columns)
+    return ", ".join(_decoded(column, states.get(column.name)) for column in columns)
 
 
 def select_lists(
@@ -66,14 +66,14 @@ def select_lists(
 ) -> tuple[str, str]:
     """Return the encoding and decoding select lists for a query, preserving aggregate states. Raises errors.Error."""
     if not has_states(columns):
-        return leaving(columns), arrived(columns, {})
+        return encoding_list(columns), decoding_list(columns, {})
     nulls = typed_nulls(connection, query, columns, parameters)
     out, back = [], []
     for column in as_values(connection, f"({query}\n)", columns, parameters):
         name = quote_identifier(column.name)
         if column.name not in nulls:
-            out.append(_leaving(column))
-            back.append(_arrived(column, None))
+            out.append(_encoded(column))
+            back.append(_decoded(column, None))
             continue
         out.append(f"CAST({name} AS {column.type}) AS {name}")
         # Wrap the value in a list: DuckDB has an internal error if it can push this cast into an Arrow scan.
@@ -82,14 +82,14 @@ def select_lists(
     return ", ".join(out), ", ".join(back)
 
 
-def _leaving(column: Column) -> str:
+def _encoded(column: Column) -> str:
     name = quote_identifier(column.name)
-    carried = unions.leaving(name, column.type)
+    carried = unions.encode_sql(name, column.type)
     return name if carried == name else f"{carried} AS {name}"
 
 
-def _arrived(column: Column, state: str | None) -> str:
+def _decoded(column: Column, state: str | None) -> str:
     name = quote_identifier(column.name)
     if state is not None:
         return f"{state.format(name)} AS {name}"
-    return f"{unions.arriving(name, column.type)} AS {name}" if are_changed([column]) else name
+    return f"{unions.decode_sql(name, column.type)} AS {name}" if are_changed([column]) else name

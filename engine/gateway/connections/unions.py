@@ -1,6 +1,6 @@
 """This module encodes a UNION as a STRUCT of its tag and all members, because Arrow loses a member that is NULL.
 
-`arriving` is the exact inverse of `leaving`, at any depth of a type. `transport.py` decides which columns are
+`decode_sql` is the exact inverse of `encode_sql`, at any depth of a type. `transport.py` decides which columns are
 converted.
 """
 
@@ -30,31 +30,31 @@ def has_union(kind: str) -> bool:
     return _UNION.search(_QUOTED.sub("", kind)) is not None
 
 
-def leaving(value: str, kind: str, depth: int = 0) -> str:
+def encode_sql(value: str, kind: str, depth: int = 0) -> str:
     """Return SQL that encodes a value of type `kind` for Arrow. `depth` counts the enclosing lambdas."""
     if not has_union(kind):
         carried = ENUM.sub(lambda found: found.group(1) or "VARCHAR", kind)
         return value if carried == kind else f"CAST({value} AS {carried})"
     members = _members(kind)
     if members is None:
-        return _inside(value, kind, depth, leaving)
+        return _inside(value, kind, depth, encode_sql)
     fields = [f"tag := CAST(system.main.union_tag({value}) AS VARCHAR)"]
     for number, (tag, member) in enumerate(members):
         extracted = f"system.main.union_extract({value}, {_string(tag)})"
-        fields.append(f"m{number} := {leaving(extracted, member, depth)}")
+        fields.append(f"m{number} := {encode_sql(extracted, member, depth)}")
     return f"CASE WHEN {value} IS NULL THEN NULL ELSE system.main.struct_pack({', '.join(fields)}) END"
 
 
-def arriving(value: str, kind: str, depth: int = 0) -> str:
+def decode_sql(value: str, kind: str, depth: int = 0) -> str:
     """Return SQL that decodes a received value to type `kind`. `depth` counts the enclosing lambdas."""
     if not has_union(kind):
         return f"CAST({value} AS {kind})"
     members = _members(kind)
     if members is None:
-        return _inside(value, kind, depth, arriving)
+        return _inside(value, kind, depth, decode_sql)
     cases = ""
     for number, (tag, member) in enumerate(members):
-        arrived = arriving(f"system.main.struct_extract({value}, 'm{number}')", member, depth)
+        arrived = decode_sql(f"system.main.struct_extract({value}, 'm{number}')", member, depth)
         cases += f" WHEN {_string(tag)} THEN CAST(system.main.union_value({tag} := {arrived}) AS {kind})"
     return f"CASE system.main.struct_extract({value}, 'tag'){cases} END"
 
@@ -70,23 +70,23 @@ def _inside(value: str, kind: str, depth: int, convert: _Convert) -> str:
     suffix = _SUFFIX.fullmatch(kind)
     if suffix is not None:
         element, length = suffix.groups()
-        items = f"CAST({value} AS {element}[])" if length and convert is leaving else value
+        items = f"CAST({value} AS {element}[])" if length and convert is encode_sql else value
         inner = convert(f"x{depth}", element, depth + 1)
         converted = f"system.main.list_transform({items}, lambda x{depth}: {inner})"
-        return f"CAST({converted} AS {kind})" if length and convert is arriving else converted
+        return f"CAST({converted} AS {kind})" if length and convert is decode_sql else converted
     found = _NESTED.fullmatch(kind)
     if found is None:
         raise ValueError(f"{kind} cannot contain a UNION")
     if found.group(1) == "MAP":
         key, item = _split(found.group(2))
         pair = f"STRUCT(key {key}, value {item})[]"
-        if convert is leaving:
+        if convert is encode_sql:
             return convert(f"system.main.map_entries({value})", pair, depth)
         return f"system.main.map_from_entries({convert(value, pair, depth)})"
     if found.group(1) == "TUPLE":
         parts = _split(found.group(2))
         named = f"STRUCT({', '.join(f'm{number} {part}' for number, part in enumerate(parts))})"
-        if convert is leaving:
+        if convert is encode_sql:
             return convert(f"CAST({value} AS {named})", named, depth)
         return f"CAST({convert(value, named, depth)} AS {kind})"
     packed = ", ".join(

@@ -2,14 +2,14 @@
 
 Writing a unique value locks it exclusively. Referencing a parent's value takes a shared lock on it, and removing it
 from the parent an exclusive one. If two transactions would together violate a key, the second therefore sees the first.
-Beyond `FEW` values, a check locks all values and runs one query over the tables.
+Beyond `MAX_LISTED_VALUES` values, a check locks all values and runs one query over the tables.
 
 Each replication group has its own lock table. A check locks its values in the groups that it has written and in those
 that it will read, all before it reads. A lock in a written group lasts until the write is visible there, even across a
 failover, so it does not matter when the other locks end, and any node can coordinate.
 
 Committed data has no duplicates and no orphans, at any isolation level. `executor/dml/keys/` finds the values that a
-statement has changed, and `connections/key_checking.py` decides when checks run.
+statement has changed, and `connections/deferred_checks.py` decides when checks run.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from ...lazy import dataclass
 from ...transactions.key_locks import Purpose, ValueLock
 from ..participants.interface import ValueWait
 from ..participants.unique_checks import duplicate_error
-from .enforced_keys import FEW, KeptKeys, Key, Link, Unique, Value
-from .finder import Finder, all_shards, asking, numbered, shards_of
+from .enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, BoundUniqueKey, EnforcedKeys, Key, Value
+from .finder import Finder, all_shards, numbered, scans_for, shards_of
 from .locator import maps_of, shards_with
 
 _MOST_SORTED = 1 << 24
@@ -40,7 +40,7 @@ class UniqueCheck:
     """
 
     finder: Finder
-    unique: Unique
+    unique: BoundUniqueKey
     placed: tuple[tuple[int, Value], ...] | None
     written: int | None = None
 
@@ -54,18 +54,18 @@ class UniqueCheck:
         """Return the name of the constraint."""
         return self.unique.definition.name
 
-    def is_deferred(self, *, told: bool | None) -> bool:
+    def is_deferred(self, *, requested: bool | None) -> bool:
         """Return whether the check is deferred until COMMIT, given the mode from SET CONSTRAINTS, if any."""
         definition = self.unique.definition
-        return definition.deferrable and (definition.deferred if told is None else told)
+        return definition.deferrable and (definition.deferred if requested is None else requested)
 
     def together(self, other: UniqueCheck) -> UniqueCheck:
         """Return one check that covers this one and `other`."""
         placed = None if self.placed is None or other.placed is None else self.placed + other.placed
-        is_few = placed is not None and len(placed) <= FEW
+        is_few = placed is not None and len(placed) <= MAX_LISTED_VALUES
         return replace(self, placed=placed if is_few else None, written=None)
 
-    def outlasting(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
+    def deferred_past_ddl(self, is_affected: Callable[[str], bool]) -> UniqueCheck | None:
         """Adapt the check to run after DDL has committed its rows. Return None if that DDL affects its table."""
         return None if is_affected(self.unique.key.table.name) else replace(self, written=None)
 
@@ -97,16 +97,16 @@ class UniqueCheck:
         key, maps = found
         if not any(one.is_large() for one in maps):
             return None
-        scans = asking(finder.written(table), key.row_hash, self.unique.key.present, ())
+        scans = scans_for(finder.written(table), key.row_hash, self.unique.key.present, ())
         hashes = np.sort(np.concatenate([NONE, *(finder.numbers(table, *one) for one in scans.items())]))
         finder.transactions.shared.show(table.homes)
         known = (hashes[one.current(key).runs.may_have(hashes)] for one in maps)
         suspects = np.concatenate([repeated(hashes), *known])
-        if not 0 < len(suspects) <= FEW:
+        if not 0 < len(suspects) <= MAX_LISTED_VALUES:
             return None if len(suspects) else []
         is_suspect = f"{key.row_hash} IN ({', '.join(map(str, suspects.tolist()))})"
         return finder.rows(
-            table, asking(scans, f"DISTINCT {', '.join(self.unique.key.texts)}", is_suspect, ())
+            table, scans_for(scans, f"DISTINCT {', '.join(self.unique.key.texts)}", is_suspect, ())
         )
 
     def would_hold(self) -> bool:
@@ -127,7 +127,7 @@ class UniqueCheck:
 
 
 @dataclass(frozen=True, slots=True)
-class LinkCheck:
+class ForeignKeyCheck:
     """This check verifies values that were added to a foreign key's child or, if `are_gone`, removed from its parent.
 
     `values` is None if there are many. `only_new` means that all are in rows that the transaction has inserted.
@@ -136,7 +136,7 @@ class LinkCheck:
     """
 
     finder: Finder
-    link: Link
+    link: BoundForeignKey
     values: frozenset[Value] | None
     are_gone: bool
     only_new: bool = False
@@ -153,23 +153,23 @@ class LinkCheck:
         """Return the name of the constraint."""
         return self.link.definition.name
 
-    def is_deferred(self, *, told: bool | None) -> bool:
+    def is_deferred(self, *, requested: bool | None) -> bool:
         """Return whether the check is deferred until COMMIT, given the mode from SET CONSTRAINTS, if any."""
         definition = self.link.definition
         return (
             definition.deferrable
             and not self.is_restricted
-            and (definition.deferred if told is None else told)
+            and (definition.deferred if requested is None else requested)
         )
 
-    def together(self, other: LinkCheck) -> LinkCheck:
+    def together(self, other: ForeignKeyCheck) -> ForeignKeyCheck:
         """Return one check that covers this one and `other`."""
         values = None if self.values is None or other.values is None else self.values | other.values
-        is_few = values is not None and len(values) <= FEW
+        is_few = values is not None and len(values) <= MAX_LISTED_VALUES
         only_new, is_anywhere = self.only_new and other.only_new, self.is_anywhere or other.is_anywhere
         return replace(self, values=values if is_few else None, only_new=only_new, is_anywhere=is_anywhere)
 
-    def outlasting(self, is_affected: Callable[[str], bool]) -> LinkCheck | None:
+    def deferred_past_ddl(self, is_affected: Callable[[str], bool]) -> ForeignKeyCheck | None:
         """Adapt the check to run after DDL has committed its rows. Return None if that DDL affects its tables."""
         if is_affected(self.link.child.table.name) or is_affected(self.link.parent.table.name):
             return None
@@ -219,24 +219,26 @@ class LinkCheck:
             raise _orphan_error(link, orphan, are_gone=self.are_gone)
 
 
-def whole_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | LinkCheck]:
+def full_table_checks(finder: Finder, names: Collection[str]) -> list[UniqueCheck | ForeignKeyCheck]:
     """Return full-table checks for the constraints of distributed tables that have these names."""
-    checks: list[UniqueCheck | LinkCheck] = []
+    checks: list[UniqueCheck | ForeignKeyCheck] = []
     for one in finder.gateway.catalog.grouped.values() if names else ():
-        keys = finder.gateway.shared(KeptKeys).of(one.table)
+        keys = finder.gateway.shared(EnforcedKeys).of(one.table)
         checks += [UniqueCheck(finder, unique, None) for unique in keys.uniques]
-        checks += [LinkCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents]
+        checks += [
+            ForeignKeyCheck(finder, link, None, are_gone=False, is_anywhere=True) for link in keys.parents
+        ]
     return [check for check in checks if check.name in names]
 
 
-def lock_unique(finder: Finder, unique: Unique, values: Collection[Value] | None) -> None:
+def lock_unique(finder: Finder, unique: BoundUniqueKey, values: Collection[Value] | None) -> None:
     """Lock the values that are written to a unique key, or all values for None. Raises errors.Error."""
     table, listed = unique.key.table, None if values is None else frozenset(values)
     lock = ValueLock(Purpose.UNIQUE, table.key, unique.definition.name, listed)
     finder.participant(table).lock_values(table, shards_of(unique.key, values), lock)
 
 
-def check_unique(finder: Finder, unique: Unique) -> None:
+def check_unique(finder: Finder, unique: BoundUniqueKey) -> None:
     """Raise IntegrityError if two rows of the table have the same value.
 
     This sorts their hashes, in several passes if there are many, which takes a quarter of the time of a GROUP BY.
@@ -245,22 +247,22 @@ def check_unique(finder: Finder, unique: Unique) -> None:
 
     key, table, shards = unique.key, unique.key.table, all_shards(unique.key.table)
     own_hash = f"system.main.hash({', '.join(key.compared)})"
-    rows = sum(count for (count,) in finder.rows(table, asking(shards, "count(*)", "true")))
+    rows = sum(count for (count,) in finder.rows(table, scans_for(shards, "count(*)", "true")))
     passes = rows // _MOST_SORTED + 1
     for number in range(passes):
         is_in_pass = f"{own_hash} % {passes} = {number}" if passes > 1 else "true"
-        queries = asking(shards, own_hash, f"{key.present} AND {is_in_pass}")
+        queries = scans_for(shards, own_hash, f"{key.present} AND {is_in_pass}")
         hashes = np.concatenate([finder.numbers(table, shard, query) for shard, query in queries.items()])
         hashes.sort()
         suspects = np.unique(hashes[1:][hashes[1:] == hashes[:-1]])
-        for start in range(0, len(suspects), FEW):
-            listed = ", ".join(map(str, suspects[start : start + FEW].tolist()))
+        for start in range(0, len(suspects), MAX_LISTED_VALUES):
+            listed = ", ".join(map(str, suspects[start : start + MAX_LISTED_VALUES].tolist()))
             _refuse_repeated(
                 unique, finder.count_where(key, f"{key.present} AND {own_hash} IN ({listed})", None, shards)
             )
 
 
-def check_link(finder: Finder, link: Link) -> None:
+def check_foreign_key(finder: Finder, link: BoundForeignKey) -> None:
     """Raise IntegrityError if any child row has no parent."""
     orphan = _any_orphan(finder, link, all_shards(link.child.table))
     if orphan is not None:
@@ -268,7 +270,7 @@ def check_link(finder: Finder, link: Link) -> None:
 
 
 def _any_orphan(
-    finder: Finder, link: Link, shards: Collection[int], *, only_new: bool = False
+    finder: Finder, link: BoundForeignKey, shards: Collection[int], *, only_new: bool = False
 ) -> Value | None:
     """Return a value on these shards of the child that the parent lacks, or None."""
     if not shards:
@@ -276,13 +278,13 @@ def _any_orphan(
     child, parent = link.child, link.parent
     same = " AND ".join(f"c.v{at} = p.v{at}" for at in range(len(child.parts)))
     texts = ", ".join(f"CAST(c.v{at} AS VARCHAR)" for at in range(len(child.parts)))
-    with finder.gathering() as gathering:
+    with finder.workspace() as gathering:
         # Read the child first, so that the parent of a concurrently committed row is visible when it is looked up.
         children = gathering.relation(
-            child.table, asking(shards, numbered(child.compared), child.present, () if only_new else None)
+            child.table, scans_for(shards, numbered(child.compared), child.present, () if only_new else None)
         )
         parents = gathering.relation(
-            parent.table, asking(all_shards(parent.table), numbered(parent.compared), "true")
+            parent.table, scans_for(all_shards(parent.table), numbered(parent.compared), "true")
         )
         found = gathering.rows(
             f"SELECT {texts} FROM {children} AS c ANTI JOIN {parents} AS p ON {same} LIMIT 1"
@@ -290,14 +292,14 @@ def _any_orphan(
     return found[0] if found else None
 
 
-def _refuse_repeated(unique: Unique, counts: Counter[Value]) -> None:
+def _refuse_repeated(unique: BoundUniqueKey, counts: Counter[Value]) -> None:
     """Raise DuckDB's error for a value that several rows have."""
     value = min((value for value, rows in counts.items() if rows > 1), default=None)
     if value is not None:
         raise duplicate_error(unique.key.table, unique.definition, value)
 
 
-def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError:
+def _orphan_error(link: BoundForeignKey, value: Value, *, are_gone: bool) -> IntegrityError:
     """Return PostgreSQL's foreign key violation error for a value."""
     definition = link.definition
     child, parent, name = link.child.table.name, link.parent.table.name, definition.name
@@ -306,19 +308,19 @@ def _orphan_error(link: Link, value: Value, *, are_gone: bool) -> IntegrityError
         return IntegrityError(
             f'update or delete on table "{parent}" violates foreign key constraint "{name}" on table "{child}"',
             sqlstate="23503",
-            detail=f"Key {_told(link.parent, definition.parent_columns, value)} is still referenced"
+            detail=f"Key {_format_key(link.parent, definition.parent_columns, value)} is still referenced"
             f' from table "{child}".',
             violated=violated,
         )
     return IntegrityError(
         f'insert or update on table "{child}" violates foreign key constraint "{name}"',
         sqlstate="23503",
-        detail=f'Key {_told(link.child, definition.columns, value)} is not present in table "{parent}".',
+        detail=f'Key {_format_key(link.child, definition.columns, value)} is not present in table "{parent}".',
         violated=violated,
     )
 
 
-def _told(key: Key, columns: tuple[str, ...], value: Value) -> str:
+def _format_key(key: Key, columns: tuple[str, ...], value: Value) -> str:
     """Format a value as `(columns)=(values)`, in the constraint's column order."""
     texts = dict(zip(key.columns, value, strict=True))
     return f"({', '.join(columns)})=({', '.join(texts[name] for name in columns)})"

@@ -17,7 +17,7 @@ from ...catalog.model import ForeignKey, Table, UniqueKey
 from ...errors import ProgrammingError
 from ...lazy import dataclass
 from ...parser.mentions import identifiers
-from ...sharding import CANNOT_TELL
+from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...storage import duck
 from ...types import INTEGER_TYPES, quote_identifier
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 Value = tuple[str, ...]
 """A value has the parts of a key in one row, as strings."""
 
-FEW = 256
+MAX_LISTED_VALUES = 256
 """Up to this many values are locked and looked up individually."""
 
 _PRINTED_ALIKE: Mapping[str, type] = {
@@ -84,9 +84,9 @@ class Key:
         if kind == "TIMESTAMP WITH TIME ZONE":  # Use UTC, regardless of the session's time zone.
             utc = f"CAST(system.main.make_timestamp(system.main.epoch_us({value})) AS VARCHAR) || '+00'"
             return f"CASE WHEN system.main.isfinite({value}) THEN {utc} ELSE CAST({value} AS VARCHAR) END"
-        return f"CAST({self.exactly(at, value)} AS VARCHAR)"
+        return f"CAST({self.without_collation(at, value)} AS VARCHAR)"
 
-    def exactly(self, at: int, value: str) -> str:
+    def without_collation(self, at: int, value: str) -> str:
         """Return SQL for a value of part `at` without its collation, since DuckDB compares keys bytewise."""
         is_collated = self.is_collated and self.types[at] == "VARCHAR"
         return f"system.main.decode(system.main.encode({value}))" if is_collated else value
@@ -94,15 +94,15 @@ class Key:
     @cached_property
     def compared(self) -> tuple[str, ...]:
         """Return SQL for all parts without their collations."""
-        return tuple(self.exactly(at, part) for at, part in enumerate(self.parts))
+        return tuple(self.without_collation(at, part) for at, part in enumerate(self.parts))
 
     def value_of(self, given: Sequence[Any]) -> Value | None:
         """Convert Python values for the parts to a key value, or return None if the result is uncertain."""
         texts: list[str] = []
         for one, kind in zip(given, self.types, strict=True):
             typed = (
-                CANNOT_TELL
-                if one is CANNOT_TELL or (kind == "VARCHAR" and self.is_collated)
+                UNDECIDED
+                if one is UNDECIDED or (kind == "VARCHAR" and self.is_collated)
                 else coerce(one, kind)
             )
             if type(typed) is not _PRINTED_ALIKE.get(kind) or (
@@ -139,7 +139,7 @@ class Key:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Unique:
+class BoundUniqueKey:
     """This pairs the definition of a unique key with the `Key` that computes its values."""
 
     definition: UniqueKey
@@ -147,7 +147,7 @@ class Unique:
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Link:
+class BoundForeignKey:
     """This is a foreign key with a `Key` for each side. The parts are sorted by the parent's column names.
 
     `by_value` means that values of the two sides are equal exactly if their strings are.
@@ -202,9 +202,9 @@ class TableKeys:
     """These are a table's global unique keys, its foreign keys (`parents`), and those that reference it
     (`children`)."""
 
-    uniques: tuple[Unique, ...] = ()
-    parents: tuple[Link, ...] = ()
-    children: tuple[Link, ...] = ()
+    uniques: tuple[BoundUniqueKey, ...] = ()
+    parents: tuple[BoundForeignKey, ...] = ()
+    children: tuple[BoundForeignKey, ...] = ()
 
     def __bool__(self) -> bool:
         return bool(self.uniques or self.parents or self.children)
@@ -215,7 +215,7 @@ class TableKeys:
         own = [one.key for one in self.uniques] + [one.child for one in self.parents]
         return own + [one.parent for one in self.children]
 
-    def unique(self, definition: UniqueKey) -> Unique:
+    def unique(self, definition: UniqueKey) -> BoundUniqueKey:
         """Return the table's unique key with this definition's name."""
         return next(one for one in self.uniques if one.definition.name == definition.name)
 
@@ -235,7 +235,7 @@ class TableKeys:
 _NONE = TableKeys()
 
 
-class KeptKeys:
+class EnforcedKeys:
     """This class computes the `TableKeys` of a database's tables on first use, and caches them. It is thread-safe."""
 
     def __init__(self, gateway: Gateway) -> None:
@@ -254,13 +254,13 @@ class KeptKeys:
             table = (
                 catalog.tables.get(table.key, table) if table.is_distributed else table
             )  # DDL on a distributed table takes no lock here.
-            uniques = tuple(unique_of(self._gateway, table, key) for key in table.global_keys)
+            uniques = tuple(bind_unique_key(self._gateway, table, key) for key in table.global_keys)
             parents = tuple(
-                link_of(self._gateway, table, key, catalog.tables[key.parent_key])
+                bind_foreign_key(self._gateway, table, key, catalog.tables[key.parent_key])
                 for key in table.foreign_keys
             )
             children = tuple(
-                link_of(self._gateway, child, key, table)
+                bind_foreign_key(self._gateway, child, key, table)
                 for child in catalog.ready_tables()
                 for key in child.foreign_keys
                 if key.parent_key == table.key
@@ -269,23 +269,23 @@ class KeptKeys:
         return found
 
 
-def unique_of(
+def bind_unique_key(
     gateway: Gateway, table: Table, key: UniqueKey, connection: duck.Connection | None = None
-) -> Unique:
+) -> BoundUniqueKey:
     """Bind a unique key. If the table is being altered, `connection` must see it. Raises errors.Error."""
     if not (key.expressions or key.condition):
-        return Unique(key, key_of(gateway, table, key.columns))
-    with gateway.asking(about_rows=False) as own:
+        return BoundUniqueKey(key, key_of(gateway, table, key.columns))
+    with gateway.internal_connection(about_rows=False) as own:
         query = f"DESCRIBE SELECT {', '.join(key.parts)} FROM {defining_table(table)}"
         types = tuple(str(row[1]) for row in duck.rows(connection or own, query))
     reads = _reads(gateway, table, columns_in(table, key))
-    is_collated = Collations(gateway.asking).has(table)
-    return Unique(
+    is_collated = Collations(gateway.internal_connection).has(table)
+    return BoundUniqueKey(
         key, Key(_placed(gateway, table), key.columns, key.parts, types, key.condition, reads, is_collated)
     )
 
 
-def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> Link:
+def bind_foreign_key(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> BoundForeignKey:
     """Bind a foreign key to its child and parent tables. Raises errors.Error."""
     pairs = sorted(zip(key.parent_columns, key.columns, strict=True))
     theirs = key_of(gateway, parent, [name for name, _ in pairs])
@@ -301,7 +301,7 @@ def link_of(gateway: Gateway, child: Table, key: ForeignKey, parent: Table) -> L
             for one, other in zip(own.types, theirs.types, strict=True)
         )
         own, theirs = replace(own, types=wide), replace(theirs, types=wide)
-    return Link(key, own, theirs, are_alike)
+    return BoundForeignKey(key, own, theirs, are_alike)
 
 
 def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
@@ -313,7 +313,7 @@ def key_of(gateway: Gateway, table: Table, columns: Sequence[str]) -> Key:
                 f'Table "{table.name}" does not have a column with name "{name}"', sqlstate="42703"
             )
     types = tuple(known[name.lower()] for name in columns)
-    is_collated = "VARCHAR" in types and Collations(gateway.asking).has(table)
+    is_collated = "VARCHAR" in types and Collations(gateway.internal_connection).has(table)
     parts = tuple(map(quote_identifier, columns))
     return Key(
         _placed(gateway, table),
@@ -342,7 +342,7 @@ def columns_in(table: Table, key: UniqueKey) -> set[str]:
 def _reads(gateway: Gateway, table: Table, columns: Iterable[str]) -> frozenset[str]:
     """Return the folded names of these columns, or of all columns if one of them is generated."""
     names = frozenset(name.lower() for name in columns)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         _, generated = defaults_and_generated(connection, defining_table(table))
     if names.isdisjoint(name.lower() for name in generated):
         return names

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...catalog.model import Table
 from ...errors import NoShardError
-from ...sharding import CANNOT_TELL
+from ...sharding import UNDECIDED
 from ...sharding.keys import coerce
 from ...storage import duck
 from ...types import Parameters, Row
@@ -76,7 +76,7 @@ class Finder:
     def has_all(self, key: Key, values: Collection[Value]) -> bool:
         """Return whether a unique key has all these values, which are locked against removal. Raises errors.Error."""
         parameters: list[object] = []
-        queries = asking(shards_of(key, values), "1", key.among(values, parameters))
+        queries = scans_for(shards_of(key, values), "1", key.among(values, parameters))
         # No flush is needed to find them: a write that removes a referenced value never waits in a memtable.
         if len(self.participant(key.table).scan(key.table, queries, parameters, flushes=False)) >= len(
             values
@@ -97,7 +97,7 @@ class Finder:
         select = f"{', '.join(key.texts)}, count(*)"
         found: Counter[Value] = Counter()
         for *value, rows in self.rows(
-            key.table, asking(shards, select, f"{condition} GROUP BY ALL", after), parameters
+            key.table, scans_for(shards, select, f"{condition} GROUP BY ALL", after), parameters
         ):
             found[tuple(value)] += rows
         return found
@@ -119,13 +119,13 @@ class Finder:
         return numbers_of(self.participant(table).stream(table, shard, scan))
 
     @contextmanager
-    def gathering(self) -> Iterator[Gathering]:
+    def workspace(self) -> Iterator[ScanWorkspace]:
         """Yield a workspace for a query over many rows of several shards."""
-        with self.gateway.asking(about_rows=False) as connection:
-            yield Gathering(self, connection)
+        with self.gateway.internal_connection(about_rows=False) as connection:
+            yield ScanWorkspace(self, connection)
 
 
-class Gathering:
+class ScanWorkspace:
     """This is a dedicated connection that receives copies of the rows that only writers see, until it is closed."""
 
     def __init__(self, finder: Finder, connection: duck.Connection) -> None:
@@ -143,7 +143,7 @@ class Gathering:
         return duck.rows(self._connection, query)
 
 
-def asking(shards: Collection[int], select: str, condition: str, after: Mark | None = None) -> Scans:
+def scans_for(shards: Collection[int], select: str, condition: str, after: Mark | None = None) -> Scans:
     """Return the same scan for each of several shards."""
     return dict.fromkeys(shards, Scan(select, condition, after))
 
@@ -173,7 +173,7 @@ def shards_of(key: Key, values: Collection[Value] | None) -> Collection[int]:
     found: set[int] = set()
     for value in values:
         placing = tuple(coerce(value[names.index(one.name.lower())], one.type) for one in table.strategy.key)
-        if CANNOT_TELL in placing:
+        if UNDECIDED in placing:
             return all_shards(table)
         try:
             found.add(table.strategy.shard_of(placing))

@@ -16,7 +16,7 @@ from ...transactions.duckdb_hash import hash_value, is_computable
 from ...transactions.key_map import Connect, KeyMaps, TableMaps
 from ...transactions.mapped_keys import MappedKey, mapped_key
 from ..participants.unique_checks import rows_with_hashes
-from .enforced_keys import KeptKeys, Unique, Value
+from .enforced_keys import BoundUniqueKey, EnforcedKeys, Value
 
 if TYPE_CHECKING:
     from ...transactions.hash_runs import Words
@@ -31,7 +31,7 @@ class Located:
     still_holds: Callable[[], bool]
 
 
-def maps_of(gateway: Gateway, unique: Unique) -> tuple[MappedKey, list[TableMaps]] | None:
+def maps_of(gateway: Gateway, unique: BoundUniqueKey) -> tuple[MappedKey, list[TableMaps]] | None:
     """Return a key with the maps of each shard of its table, if all have one for it."""
     table = unique.key.table
     if gateway.catalog.tables.get(table.key) is not table:
@@ -43,7 +43,7 @@ def maps_of(gateway: Gateway, unique: Unique) -> tuple[MappedKey, list[TableMaps
     return (key, found) if len(found) == len(table.placements) else None
 
 
-def shards_with(gateway: Gateway, unique: Unique, values: Collection[Value]) -> set[int] | None:
+def shards_with(gateway: Gateway, unique: BoundUniqueKey, values: Collection[Value]) -> set[int] | None:
     """Return the shards that may have one of the values, or None if that is unknown."""
     if not values or (mapped := maps_of(gateway, unique)) is None:
         return None
@@ -58,7 +58,7 @@ def shards_with(gateway: Gateway, unique: Unique, values: Collection[Value]) -> 
     return buffered | found
 
 
-def _hashes(unique: Unique, key: MappedKey, values: Collection[Value], connect: Connect) -> Words:
+def _hashes(unique: BoundUniqueKey, key: MappedKey, values: Collection[Value], connect: Connect) -> Words:
     import numpy as np
 
     if is_computable(key, connect):
@@ -84,7 +84,7 @@ def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Seque
     """Run `shards_with` on Python values for a reader, which holds no locks. Return None if the shards are unknown."""
     if gateway.catalog.tables.get(table.key) is not table:
         return None
-    unique, changes = gateway.shared(KeptKeys).of(table).unique(key), gateway.versions.changes
+    unique, changes = gateway.shared(EnforcedKeys).of(table).unique(key), gateway.versions.changes
     before = list(map(changes, table.placements))
     if (shards := shards_with(gateway, unique, unique.key.values_of(given) or ())) is None:
         return None

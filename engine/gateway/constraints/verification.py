@@ -12,7 +12,7 @@ from ..gateway import Gateway
 from ..participants.unique_checks import keys_on_shards, listed_parts
 from ..shards.binding import view_name
 from ..shards.definitions import linked_tables, native_foreign_keys
-from .enforced_keys import Key, Link, Unique, link_of, unique_of
+from .enforced_keys import BoundForeignKey, BoundUniqueKey, Key, bind_foreign_key, bind_unique_key
 from .finder import numbered
 
 
@@ -34,7 +34,7 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
     """Return the verifications of a table's unique keys and of the foreign keys from and to it. Raises errors.Error."""
     catalog = gateway.placed
     keys = [*keys_on_shards(gateway, table), *table.global_keys]
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         linked = linked_tables(connection)
         native = {
             key: native_foreign_keys(connection, catalog.tables[key])
@@ -46,9 +46,10 @@ def verifications(gateway: Gateway, table: Table) -> list[Verification]:
         for key in (*child.foreign_keys, *native.get(child.key, ()))
         if table.key in (child.key, key.parent_key)
     ]
-    found = [_duplicates(unique_of(gateway, table, key)) for key in keys]
+    found = [_duplicates(bind_unique_key(gateway, table, key)) for key in keys]
     found += [
-        _orphans(link_of(gateway, child, key, catalog.tables[key.parent_key])) for child, key in references
+        _orphans(bind_foreign_key(gateway, child, key, catalog.tables[key.parent_key]))
+        for child, key in references
     ]
     return found
 
@@ -67,7 +68,7 @@ def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
     return sum(counts) if counts else None
 
 
-def _duplicates(unique: Unique) -> Verification:
+def _duplicates(unique: BoundUniqueKey) -> Verification:
     key, table = unique.key, view_name(unique.key.table)
     # Grouping by a hash first needs the same memory for each row, however long the key is.
     hashed = f"system.main.hash({', '.join(key.compared)})"
@@ -88,7 +89,7 @@ def _duplicates(unique: Unique) -> Verification:
     )
 
 
-def _orphans(link: Link) -> Verification:
+def _orphans(link: BoundForeignKey) -> Verification:
     child, parent = link.child, link.parent
     children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {view_name(child.table)}"
     parents = f"SELECT {numbered(parent.compared)} FROM {view_name(parent.table)}"

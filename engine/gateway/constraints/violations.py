@@ -13,7 +13,7 @@ from ...errors import IntegrityError, Violated
 from ...parser.constraints import indexed_columns
 from ...parser.lexer import significant
 from ...parser.target import name_of_target
-from ...parser.writable_ctes import changes_within
+from ...parser.writable_ctes import find_writable_ctes
 from ...storage import duck
 from ..gateway import Gateway
 from ..participants.unique_checks import duplicate_detail
@@ -25,17 +25,21 @@ _DUPLICATE = re.compile(r'Duplicate key "(.*)" violates (primary key|unique) con
 _DUPLICATE_OF_ANY = re.compile(r'PRIMARY KEY or UNIQUE constraint violation: duplicate key "(.*)"', re.DOTALL)
 
 
-def tell(gateway: Gateway, sql: str, error: IntegrityError) -> None:
+def annotate_violation(gateway: Gateway, sql: str, error: IntegrityError) -> None:
     """Add the violated table and constraint to a statement's error, as far as they are known. Raises no new error."""
-    texts = [sql, *(sql[one.start : one.end] for one in changes_within(sql))]
+    texts = [sql, *(sql[one.start : one.end] for one in find_writable_ctes(sql))]
     found = (gateway.find_table(name) for name in map(name_of_target, texts) if name is not None)
     tables = list({table.key: table for table in found if table is not None}.values())
     if (null := _NOT_NULL.match(error.message)) is not None and len(tables) == 1:
         name = significant(null[1])[0].identifier  # DuckDB quotes the name where SQL requires it.
         error.violated = Violated(tables[0].schema, tables[0].name, column=name)
         return
-    with gateway.asking(about_rows=False) as connection:
-        fitting = [(table, one) for table in tables for one in _fitting(connection, table, error.message)]
+    with gateway.internal_connection(about_rows=False) as connection:
+        fitting = [
+            (table, one)
+            for table in tables
+            for one in _candidate_constraints(connection, table, error.message)
+        ]
     if len({(table.key, one.name) for table, one in fitting}) == 1:
         table, constraint = fitting[0]
         error.violated = Violated(table.schema, table.name, constraint.name)
@@ -60,7 +64,7 @@ def _pairs(key: Constraint, listed: str) -> re.Match[str] | None:
     )
 
 
-def _fitting(connection: duck.Connection, table: Table, message: str) -> list[Constraint]:
+def _candidate_constraints(connection: duck.Connection, table: Table, message: str) -> list[Constraint]:
     """Return the constraints of a table that an error message may refer to."""
     constraints = constraints_of(connection, table) + [
         Constraint(index.name, "UNIQUE", "", indexed_columns(index.sql))

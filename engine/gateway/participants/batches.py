@@ -22,7 +22,7 @@ from ...lazy import dataclass
 from ...sharding.arrow_keys import TYPES
 from ...sharding.keys import types_of
 from ...storage import duck
-from ...storage.arriving import projected
+from ...storage.input_stream import projected
 from ...storage.rows import ROWS_NAME, compact
 from ...transactions import writer
 from ...transactions.batch_keys import BatchKeys, combined, part_hash_sql, part_hashes
@@ -92,7 +92,7 @@ class LocalBatch:
                 )
         return batch
 
-    def note_staged(self, connection: duck.Connection, stage: str, shard: str) -> None:
+    def record_staged_keys(self, connection: duck.Connection, stage: str, shard: str) -> None:
         """Record the keys of the rows in a staging table, whose column `shard` has the shard number."""
         self._take_selected(
             duck.arrow_stream(
@@ -289,7 +289,7 @@ class _BufferedTables:
 
     def _read(self, table: Table) -> _Buffered | None:
         described = described_columns(self._gateway, table)
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):
                 return None
             nullable = nullable_columns(connection, table)

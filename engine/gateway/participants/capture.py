@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from ...catalog.capture import Capture, capture_of, delta_columns, delta_id
 from ...storage.operations import CAPTURED, Operation, apply
 from ...storage.rows import ROWS_NAME, Rows, arrow_batches, arrow_carries, arrow_rows, chunked
-from ...threads import meanwhile
+from ...threads import run_in_background
 from ...transactions.transactions import note_append
 from ..columns import stored
 from ..shards.names import table_on
@@ -117,7 +117,7 @@ def _append(writers: Mapping[int, ShardWriter], chunks: Iterable[tuple[Table, Ro
             )
             insert = partial(apply, target.connection, operation)
             if len(rows.data) >= _OVERLAPPED_BYTES:
-                running.callback(meanwhile(insert, "duckraft-deltas"))
+                running.callback(run_in_background(insert, "duckraft-deltas"))
             else:
                 insert()
             target.record(operation)

@@ -21,9 +21,9 @@ if TYPE_CHECKING:
     from ...parser.statement import Statement
     from ...storage import duck
     from ...transactions.key_locks import ValueLock
+    from ...transactions.lock_manager import WaitPolicy
     from ...transactions.locks import Mode
-    from ...transactions.waiting import IfTaken
-    from ..composed import Composed
+    from ..composed import ComposedSql
     from ..connections.locked_rows import LockedRows
 
 SHARD = '"duckraft shard"'
@@ -93,13 +93,13 @@ class Participant(Protocol):
     def writing(self, targets: Sequence[LockedRows]) -> AbstractContextManager[None]:
         """Wrap a statement that may write these rows, and lock them before it reads or writes anything."""
 
-    def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+    def lock(self, rows: LockedRows, *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
         """Lock rows until the transaction ends. Return False if one was skipped."""
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
         """Undo one call of `lock` that nothing depends on."""
 
-    def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
+    def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
         """Lock a whole table, as LOCK TABLE does."""
 
     def lock_values(
@@ -141,8 +141,8 @@ class Participant(Protocol):
         """Return a query, for `reading`, of these shards' rows with `SHARD`, `ROW` and `rowid` as leading columns."""
 
     def reading(
-        self, query: Composed, parameters: Parameters, names: str
-    ) -> AbstractContextManager[Composed]:
+        self, query: ComposedSql, parameters: Parameters, names: str
+    ) -> AbstractContextManager[ComposedSql]:
         """Provide a form of a query that the gateway connection can run once inside the block.
 
         It reads the target and any other tables from one snapshot, with the transaction's own writes. `names` is any

@@ -22,7 +22,7 @@ from ...parser.parameters import parameters_in
 from ...parser.reader import Reader
 from ...planner.row_numbers import number_sql
 from ...storage import duck
-from ...storage.arriving import arriving
+from ...storage.input_stream import registered_stream
 from ...storage.operations import Operation
 from ...storage.rows import ROWS_NAME, Rows, arrow_rows, bound, compact, parts, portions
 from ...storage.settings import Settings, without_time
@@ -33,24 +33,24 @@ from ...transactions.locks import Mode
 from ...transactions.mapped_keys import hides_rowid
 from ...transactions.transactions import rows_of
 from ...types import Parameters, Row, quote_identifier
-from ..composed import Composed
-from ..connections.carrying import BATCH_ROWS, bring, described, make_like
+from ..composed import ComposedSql
+from ..connections.row_transfer import BATCH_ROWS, describe_query, make_like, transfer_rows
 from ..results.result import Result
 from ..shards.definitions import indexes_of, row_counts, unique_keys
 from ..shards.names import shard_table
+from .affected_rows import only_adds
 from .capture import Captures, ShardCapture
-from .instants import with_values
 from .interface import ROW, SHARD, Loader, Mark, Scan, Scans, ValueWait, Write, combined
 from .logged_rows import logged_rows
-from .reach import only_adds
 from .row_changes import BEFORE_NEW_ROWS
 from .shard_statements import ShardStatement
+from .time_literals import with_time_literals
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
     from ...catalog.model import Table
-    from ...transactions.waiting import IfTaken
+    from ...transactions.lock_manager import WaitPolicy
     from ...transactions.writer import ShardWriter
     from ..connections import SessionConnections
     from ..connections.locked_rows import LockedRows
@@ -78,7 +78,7 @@ class LocalParticipant:
     def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
         own = self._transactions
         if targets and targets[0].is_batch:
-            own.shared.check_takes_changes(own.open())
+            own.shared.check_accepts_writes(own.open())
             own.snapshots.let_go()
             self.lock_table(targets[0].table, Mode.INTENTION_EXCLUSIVE, "wait")
             own.open().modes.add(targets[0].table.replication)
@@ -87,9 +87,9 @@ class LocalParticipant:
             own.lock(targets)
         yield
 
-    def lock(self, rows: LockedRows, *, shared: bool = False, wait: IfTaken = "wait") -> bool:
+    def lock(self, rows: LockedRows, *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
         own = self._transactions
-        own.shared.check_takes_changes(own.open())
+        own.shared.check_accepts_writes(own.open())
         return own.lock([rows], shared=shared, wait=wait)
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
@@ -97,7 +97,7 @@ class LocalParticipant:
         for number, key in rows.places:
             own.shared.unlock(own.open(), rows.table, number, key, shared=shared)
 
-    def lock_table(self, table: Table, mode: Mode, wait: IfTaken) -> None:
+    def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
         own = self._transactions
         # On a standby, the lock would block the source's commits, but not its DDL.
         if not own.shared.is_standby():
@@ -126,7 +126,7 @@ class LocalParticipant:
     ) -> Sequence[Result]:
         results, captures, settings = [], [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
-            text = with_values(next(iter(writers.values())).connection, sql)
+            text = with_time_literals(next(iter(writers.values())).connection, sql)
             statement = ShardStatement(self._gateway, table, text, parameters)
             operation = Operation(statement.sql, parameters, settings=settings)
             for number, writer in writers.items():
@@ -207,7 +207,7 @@ class LocalParticipant:
                 rows = map(chunks.add, batches) if writer.recording else batches
                 count = 0
                 for run in self._runs(table, rows):
-                    with arriving(writer.connection, ROWS_NAME, schema, run):
+                    with registered_stream(writer.connection, ROWS_NAME, schema, run):
                         count += duck.rows(writer.connection, sql, parameters_in(sql, write.parameters))[0][0]
                 writer.changed = True
                 chunks.finish()
@@ -249,7 +249,7 @@ class LocalParticipant:
         gateway, loaded = self._gateway, 0
 
         def indexed_rows() -> int:
-            with gateway.asking(about_rows=False) as connection:
+            with gateway.internal_connection(about_rows=False) as connection:
                 is_indexed = unique_keys(connection, table) or indexes_of(connection, table)
                 return sum(row_counts(connection, table)) + loaded * len(table.homes) if is_indexed else 0
 
@@ -265,7 +265,7 @@ class LocalParticipant:
     def _statement(self, write: Write, shard: int, rows: str = ROWS_NAME) -> ShardStatement:
         sql = write.sql(shard, rows)
         given = parameters_in(f"{sql}\n{write.returning}", write.parameters)
-        return ShardStatement(self._gateway, write.table, Composed(((sql, None),)), given, write.no_rows)
+        return ShardStatement(self._gateway, write.table, ComposedSql(((sql, None),)), given, write.no_rows)
 
     def _operation(self, write: Write, statement: ShardStatement) -> Callable[[Rows], Operation]:
         sql = statement.sql
@@ -297,14 +297,14 @@ class LocalParticipant:
         return " UNION ALL ".join(branches)
 
     @contextmanager
-    def reading(self, query: Composed, parameters: Parameters, names: str) -> Iterator[Composed]:
+    def reading(self, query: ComposedSql, parameters: Parameters, names: str) -> Iterator[ComposedSql]:
         del parameters
-        self._transactions.show_own(names)
-        with self._connections.snapshots.one_moment():
+        self._transactions.overlay_own_writes(names)
+        with self._connections.snapshots.consistent_snapshot():
             yield query
 
     def turn(self, table: Table) -> int:
-        with self._gateway.asking() as connection:
+        with self._gateway.internal_connection() as connection:
             return sum(row_counts(connection, table))
 
     def written(self, table: Table) -> list[int]:
@@ -350,38 +350,38 @@ class LocalParticipant:
         return self._scan(table, scans, parameters, flushes=flushes)
 
     def _scan(self, table: Table, scans: Scans, parameters: Parameters, *, flushes: bool) -> list[Row]:
-        own, others = self._parted(table, scans, in_snapshot=True, flushes=flushes)
+        own, others = self._assign_connections(table, scans, in_snapshot=True, flushes=flushes)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
-            with self._gateway.asking(about_rows=False) as connection:
+            with self._gateway.internal_connection(about_rows=False) as connection:
                 found += duck.rows(connection, _union(others), parameters)
         return found
 
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
-        own, others = self._parted(table, {shard: scan}, in_snapshot=False)
-        with self._gateway.asking(about_rows=False) as beside:
-            connection, query = own[0] if own else (beside, others[0])
+        own, others = self._assign_connections(table, {shard: scan}, in_snapshot=False)
+        with self._gateway.internal_connection(about_rows=False) as separate:
+            connection, query = own[0] if own else (separate, others[0])
             yield from duck.arrow_stream(connection, query, None, BATCH_ROWS)
 
     def gather(
         self, table: Table, scans: Scans, connection: duck.Connection, name: str, *, copies: bool
     ) -> str:
-        own, others = self._parted(table, scans, in_snapshot=False)
+        own, others = self._assign_connections(table, scans, in_snapshot=False)
         if not own and not copies:
             return f"({_union(others)})"
         if own and self._altering is not None:  # No other connection knows the new columns.
-            columns = described(*own[0])
+            columns = describe_query(*own[0])
             listed = ", ".join(f"{column.name} {column.type}" for column in columns)
             duck.execute(connection, f"CREATE TEMP TABLE {name} ({listed})")
         else:
             columns = make_like(connection, name, own[0][1] if own else others[0])
-        bring(connection, name, own, columns)
+        transfer_rows(connection, name, own, columns)
         if others and copies:
             duck.execute(connection, f"INSERT INTO {name} {_union(others)}")
             return name
         return f"({_union([f'FROM {name}', *others])})"
 
-    def _parted(
+    def _assign_connections(
         self, table: Table, scans: Scans, *, in_snapshot: bool, flushes: bool = True
     ) -> tuple[list[tuple[duck.Connection, str]], list[str]]:
         """Split scans into queries that need a particular session connection, and queries that can run on any."""

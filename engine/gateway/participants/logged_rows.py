@@ -12,25 +12,25 @@ from collections.abc import Iterator, Sequence
 from ...storage import duck
 from ...storage.rows import Rows, arrow_carries, rows_of
 from ...types import quote_identifier
-from ..connections.carrying import bring, described
-from ..connections.transport import can_be_carried
+from ..connections.row_transfer import describe_query, transfer_rows
+from ..connections.transport import is_transferable
 
 
 def logged_rows(
     connection: duck.Connection, query: str, types: Sequence[str], *, is_open: bool, whole: bool = False
 ) -> Iterator[Rows]:
     """Yield a query's rows like `rows_of`. `is_open` means that the query may read uncommitted data."""
-    columns = described(connection, query) if is_open and not arrow_carries(types) else []
-    if not columns or not can_be_carried(columns, {}):
+    columns = describe_query(connection, query) if is_open and not arrow_carries(types) else []
+    if not columns or not is_transferable(columns, {}):
         yield from rows_of(connection, query, types, whole=whole)
         return
     copy = f"memory.duckraft.{quote_identifier(f'copy {uuid.uuid4().hex}')}"
-    beside = connection.cursor()
+    separate = connection.cursor()
     try:
         listed = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
-        duck.execute(beside, f"CREATE TABLE {copy} ({listed})")
-        bring(beside, copy, [(connection, query)], columns)
-        yield from rows_of(beside, f"FROM {copy}", types, whole=whole)
+        duck.execute(separate, f"CREATE TABLE {copy} ({listed})")
+        transfer_rows(separate, copy, [(connection, query)], columns)
+        yield from rows_of(separate, f"FROM {copy}", types, whole=whole)
     finally:
-        duck.drop_table(beside, copy)
-        beside.close()
+        duck.drop_table(separate, copy)
+        separate.close()

@@ -19,8 +19,8 @@ from ...storage.value_codec import read_value, write_value
 from ...transactions.key_locks import Purpose, Value, ValueLock
 from ...transactions.locks import Mode
 from ...types import Column, Parameters, Row
-from ..connections.carrying import described
 from ..connections.locked_rows import Key, LockedRows, lock_order
+from ..connections.row_transfer import describe_query
 from ..connections.table_locks import Uses
 from ..results.arrow import ArrowRows
 from ..results.result import Result
@@ -34,7 +34,7 @@ from .unique_checks import takes_batches
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
-    from ...transactions.waiting import IfTaken
+    from ...transactions.lock_manager import WaitPolicy
     from ..connections import SessionConnections
     from ..gateway import Gateway
 
@@ -82,14 +82,14 @@ class _Part:
         self._table = table
         self._shards = range(len(table.placements))
 
-    def lock(self, keys: Sequence[Key] | None, shared: bool, wait: IfTaken) -> bool:
+    def lock(self, keys: Sequence[Key] | None, shared: bool, wait: WaitPolicy) -> bool:
         return all(self._local.lock(rows, shared=shared, wait=wait) for rows in self._rows(keys))
 
     def unlock(self, keys: Sequence[Key] | None, shared: bool) -> None:
         for rows in self._rows(keys):
             self._local.unlock(rows, shared=shared)
 
-    def lock_table(self, mode: int, wait: IfTaken) -> None:
+    def lock_table(self, mode: int, wait: WaitPolicy) -> None:
         self._local.lock_table(self._table, Mode(mode), wait)
 
     def lock_values(self, lock: _Lock, wait: ValueWait) -> bool:
@@ -101,13 +101,13 @@ class _Part:
         """Return the columns with their types, the primary key, and each constraint's declared name and text."""
         table = self._table
         has_names = table.constraint_names or any(one.is_named for _, one in local_constraints(table))
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             named = declared_constraints(connection, table) if has_names else []
         columns = [(one.name, one.type) for one in table.columns]
         return columns, table.primary_key, [(name, one.text) for one, name in named]
 
     def typed_nulls(self) -> list[tuple[str, str]]:
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
@@ -123,8 +123,8 @@ class _Part:
         return self._local.scan(self._table, self._scans(Scan(*scan)), parameters)
 
     def stream(self, scan: _Scan) -> Result:
-        with self._gateway.asking(about_rows=False) as connection:
-            columns = described(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
+        with self._gateway.internal_connection(about_rows=False) as connection:
+            columns = describe_query(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
         scans = self._scans(Scan(*scan))
         batches = (batch for one in scans.items() for batch in self._local.stream(self._table, *one))
         first = next(batches, None)

@@ -22,7 +22,7 @@ from ..columns import equal_is_same, insertable_columns
 from ..composed import at_position
 from ..shards.definitions import unique_keys
 from ..shards.names import table_on
-from . import reach
+from . import affected_rows
 
 if TYPE_CHECKING:
     from ...catalog.model import Table
@@ -131,24 +131,26 @@ class RowChanges:
             duck.execute(self._connection, f"CREATE OR REPLACE TEMP TABLE {name} AS {query}")
             self._temporary.append(name)
 
-    def _reach(self, sql: str) -> reach.Reach:
-        if reach.verb_of(sql) != "INSERT":
-            return reach.of_change(sql, self._target)
+    def _reach(self, sql: str) -> affected_rows.AffectedRows:
+        if affected_rows.verb_of(sql) != "INSERT":
+            return affected_rows.of_change(sql, self._target)
         return (
-            reach.Reach(None)
-            if reach.only_adds(sql)
-            else reach.of_upsert(sql, self._target, self._conflicts())
+            affected_rows.AffectedRows(None)
+            if affected_rows.only_adds(sql)
+            else affected_rows.of_upsert(sql, self._target, self._conflicts())
         )
 
-    def _conflicts(self) -> reach.Conflicts:
+    def _conflicts(self) -> affected_rows.Conflicts:
         insertable = {one.column.name.lower(): one for one in insertable_columns(self._gateway, self._table)}
         keys = self._gateway.shared(_UniqueKeys).of(self._connection, self._table)
         keyed = {name.lower() for key in keys for name in key}
         if not keyed <= insertable.keys():
-            return reach.Conflicts(keys, frozenset(), None)
+            return affected_rows.Conflicts(keys, frozenset(), None)
         names = ", ".join(_names([one.column for one in insertable.values()]))
         self._create(_TRIAL, f"SELECT {names} FROM {self._target} LIMIT 0")
-        return reach.Conflicts(keys, frozenset(name for name in keyed if insertable[name].default), _TRIAL)
+        return affected_rows.Conflicts(
+            keys, frozenset(name for name in keyed if insertable[name].default), _TRIAL
+        )
 
 
 class _UniqueKeys:

@@ -13,9 +13,9 @@ from ...storage.rows import ROWS_NAME
 from ...transactions.keyed_writes import effect_of
 from ...transactions.mapped_keys import mapped_key
 from ...types import Parameters
-from ..composed import Composed, in_statement
+from ..composed import ComposedSql, in_statement
 from ..results.result import Result
-from .reach import verb_of
+from .affected_rows import verb_of
 from .statements import run_whole
 from .unique_checks import check_keys
 from .upserts import as_merge, check_upsert
@@ -36,7 +36,12 @@ class ShardStatement:
     """
 
     def __init__(
-        self, gateway: Gateway, table: Table, text: Composed, parameters: Parameters, no_rows: str = ROWS_NAME
+        self,
+        gateway: Gateway,
+        table: Table,
+        text: ComposedSql,
+        parameters: Parameters,
+        no_rows: str = ROWS_NAME,
     ) -> None:
         self.sql = text.sql
         self._gateway = gateway
@@ -61,7 +66,7 @@ class ShardStatement:
         """Run the statement without checking the keys. `suffix` is a RETURNING clause, which is not logged."""
         try:
             with writer.keyed.running(self.sql + suffix, self._parameters) as sql:
-                text = self._text if sql == self._text.sql else Composed(((sql, None),))
+                text = self._text if sql == self._text.sql else ComposedSql(((sql, None),))
                 return run_whole(
                     connections, writer.connection, text, self._parameters, "", returning=returning
                 )

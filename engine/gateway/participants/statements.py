@@ -5,7 +5,7 @@ from __future__ import annotations
 from ...storage import duck
 from ...storage.returning import run_returning
 from ...types import Parameters
-from ..composed import Composed, execute_whole, in_statement
+from ..composed import ComposedSql, execute_whole, in_statement
 from ..connections import SessionConnections
 from ..results.result import Result
 
@@ -13,7 +13,7 @@ from ..results.result import Result
 def run_whole(
     connections: SessionConnections,
     connection: duck.Connection,
-    text: Composed,
+    text: ComposedSql,
     parameters: Parameters,
     verb: str,
     *,

@@ -35,7 +35,7 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
     """Return the keys that each shard enforces alone, also of a distributed or legacy table. Raises errors.Error."""
     if table.has_bare_shards and not table.is_distributed:
         return table.local_keys
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         constraints = [
             one for one in constraints_of(connection, table) if one.kind in ("PRIMARY KEY", "UNIQUE")
         ]
@@ -132,13 +132,13 @@ def _evaluating(writer: ShardWriter, key: MappedKey) -> Iterator[None]:
     """Give the expressions of a key the same meaning in every session."""
     own = () if key.is_plain else settings.deviating(writer.connection)
     try:
-        with settings.in_force(writer.connection, (), own):
+        with settings.overridden(writer.connection, (), own):
             yield
     except Error as error:
         error.position = None
         if own:
             writer.roll_back()
-            settings.give_back(writer.connection, own)
+            settings.restore_deviations(writer.connection, own)
         raise
 
 

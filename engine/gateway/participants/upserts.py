@@ -21,8 +21,8 @@ from ...parser.reader import Reader
 from ...parser.target import find_target
 from ...storage import duck
 from ...types import Parameters, quote_identifier
-from ..columns import Described, described_columns, stand_in
-from ..composed import Composed, check, numbered_from
+from ..columns import TableColumns, described_columns, stand_in
+from ..composed import ComposedSql, check, numbered_from
 from ..shards.names import user_table
 
 if TYPE_CHECKING:
@@ -91,7 +91,7 @@ def same_key(
     return " AND ".join(terms + [with_columns(condition, side) for side in sides if condition])
 
 
-def replacing(columns: Sequence[str], key: Sequence[str]) -> str:
+def replace_assignments(columns: Sequence[str], key: Sequence[str]) -> str:
     """Return the assignments of an INSERT OR REPLACE of these columns, on a table with this unique key."""
     unique = {name.lower() for name in key}
     quoted = [quote_identifier(name) for name in columns if name.lower() not in unique]
@@ -126,9 +126,12 @@ def check_upsert(gateway: Gateway, table: Table, sql: str, parameters: Parameter
     """Raise what DuckDB finds wrong with an upsert, by binding it to an empty table that has the keys."""
     text, name = number_parameters(sql), quote_identifier(table.name)
     _, start, end = find_target(text) or ((), 0, 0)
-    bound = Composed(((text[:start], 0), (f"temp.{name}", None), (text[end:], end)))
+    bound = ComposedSql(((text[:start], 0), (f"temp.{name}", None), (text[end:], end)))
     described = described_columns(gateway, table)
-    with gateway.asking(about_rows=False) as connection, stand_in(connection, table, described, name):
+    with (
+        gateway.internal_connection(about_rows=False) as connection,
+        stand_in(connection, table, described, name),
+    ):
         for at, key in enumerate(table.local_keys):
             duck.execute(connection, f"CREATE UNIQUE INDEX key_{at} ON temp.{name} ({', '.join(key.parts)})")
         with numbered_from(sql):
@@ -162,7 +165,9 @@ def _clauses(
     if len(keys) != 1:
         return (), resolution
     if do is None:
-        return keys, replace(resolution, sets=replacing(given, keys[0].columns) or replacing(given, ()))
+        return keys, replace(
+            resolution, sets=replace_assignments(given, keys[0].columns) or replace_assignments(given, ())
+        )
     where = reader.find(do, "WHERE", end=end) or end
     resolution = replace(resolution, sets=text(do + 3, where), condition=text(where + 1, end))
     is_whole = (
@@ -173,7 +178,7 @@ def _clauses(
     return keys if is_whole else (), resolution
 
 
-def _whole_rows(table: Table, described: Described, parts: InsertParts) -> str | None:
+def _whole_rows(table: Table, described: TableColumns, parts: InsertParts) -> str | None:
     """Return a relation with the new rows as the table would store them, or None if they do not fit its columns."""
     known = {one.column.name.lower(): one for one in described.insertable}
     given = list(map(str.lower, parts.columns or known))

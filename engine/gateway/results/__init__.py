@@ -6,6 +6,6 @@ that is needed, such as temporary tables, are the remaining rows spilled to a fi
 DuckDB must know before a query starts whether to stream Arrow, but a DB-API caller chooses afterwards. A DataFrame
 (`frames.py`) or a whole table is therefore built from the pending rows, small results are converted from their values,
 and only a long stream reruns its query. A server sends the first rows as values immediately and holds the rest
-(`proxy/lines/holding.py`). It reruns a query only if that is certain to read the same data
+(`proxy/lines/held_query.py`). It reruns a query only if that is certain to read the same data
 (`dispatch/name_resolution/repeatability.py`); otherwise the client converts the values to Arrow.
 """

@@ -49,7 +49,7 @@ class Answer:
 
     def suits(self, wants: WantsArrow | None) -> bool:
         """Return whether a reader asks for the format in which this answer is stored."""
-        return _wished(wants, self.columns) == self.wished
+        return _requested_format(wants, self.columns) == self.wished
 
     def result(self) -> Result:
         """Return a new `Result` with the stored rows."""
@@ -64,7 +64,7 @@ class Answer:
         return Result(self.columns, "SELECT", arrow=rows, kept_rows=self.count)
 
 
-class Copy:
+class ResultCopy:
     """This class copies the rows of one result as its reader fetches them, up to `most_bytes`.
 
     After the last row, `answer` is set and passed to `keep`. `taken` is called instead if the rows are fetched all at
@@ -82,9 +82,9 @@ class Copy:
         self.answer: Answer | None = None
         self.taken = taken
         self._columns = self._as_read = result.columns
-        self._wished = _wished(wants, result.columns)
-        if isinstance(wants, Texts) and isinstance(self._wished, tuple):
-            kinds = zip(result.columns, self._wished, strict=True)
+        self._format = _requested_format(wants, result.columns)
+        if isinstance(wants, Texts) and isinstance(self._format, tuple):
+            kinds = zip(result.columns, self._format, strict=True)
             self._as_read = tuple(replace(column, type=kind or column.type) for column, kind in kinds)
         self._most_bytes = most_bytes
         self._keep = keep
@@ -110,7 +110,7 @@ class Copy:
     def end(self) -> None:
         """Finish the answer after the last row, if the copy is complete."""
         if self.is_whole:
-            self._made(Answer(self._columns, self._wished, len(self._rows), self._size_bytes, self._rows))
+            self._made(Answer(self._columns, self._format, len(self._rows), self._size_bytes, self._rows))
 
     def passing(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         """Yield the batches while serializing a copy, since DuckDB's own buffers are larger than they report."""
@@ -127,7 +127,7 @@ class Copy:
                 yield batch
         if self.is_whole:
             written = sink.getvalue().to_pybytes()
-            self._made(Answer(self._columns, self._wished, count, len(written), arrow=written))
+            self._made(Answer(self._columns, self._format, count, len(written), arrow=written))
         else:
             del sink, writer
             yield batch
@@ -145,6 +145,6 @@ def _bytes_of(rows: Sequence[Row], at: int, kind: str) -> int:
     return len(rows) * (_LARGE_VALUE_BYTES if kind.startswith(("DECIMAL", "UUID")) else _VALUE_BYTES)
 
 
-def _wished(wants: WantsArrow | None, columns: Sequence[Column]) -> bool | tuple[str, ...]:
+def _requested_format(wants: WantsArrow | None, columns: Sequence[Column]) -> bool | tuple[str, ...]:
     wished = False if wants is None else wants(columns)
     return wished if isinstance(wished, bool) else tuple(wished)

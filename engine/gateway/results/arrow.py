@@ -25,7 +25,7 @@ import pyarrow.types as kinds
 from ... import interruption
 from ...errors import NotSupportedError
 from ...storage import duck
-from ...storage.converting import exported_schema
+from ...storage.conversion import exported_schema
 from ...storage.directory import file_error
 from ...types import Column, Row
 from .row_source import ARROW_BATCH_ROWS

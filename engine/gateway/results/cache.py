@@ -62,7 +62,7 @@ class ResultCache:
         return len(self._entries)
 
     @property
-    def most_bytes(self) -> int:
+    def max_entry_bytes(self) -> int:
         """Return the maximum size of one cached result."""
         return self.size_bytes // _SHARE
 
@@ -70,7 +70,7 @@ class ResultCache:
         """Set the capacity and evict entries as needed. A size of 0 disables the cache."""
         with self._lock:
             self.size_bytes = size_bytes
-            self._make_room()
+            self._evict()
 
     def count(self, outcome: str) -> None:
         """Count a cache hit, miss or bypass."""
@@ -105,9 +105,9 @@ class ResultCache:
                 return
             self.used_bytes += size - self._entries.pop(key, (entry, 0))[1]
             self._entries[key] = entry, size
-            self._make_room()
+            self._evict()
 
-    def _make_room(self) -> None:
+    def _evict(self) -> None:
         while self.used_bytes > self.size_bytes:
             self.used_bytes -= self._entries.popitem(last=False)[1][1]
             self.evictions += 1

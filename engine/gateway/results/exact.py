@@ -20,7 +20,7 @@ def are_exact(columns: Sequence[Column], rows: Sequence[Row] | None) -> bool:
     for at, column in enumerate(columns):
         if _EXACT.fullmatch(column.type) is None:
             return False
-        fits = _ENDS.get(column.type)
+        fits = _RANGE_CHECKS.get(column.type)
         if fits is not None and (rows is None or not all(row[at] is None or fits(row[at]) for row in rows)):
             return False
     return True
@@ -31,7 +31,7 @@ def _is_finite(value: datetime.date | str) -> bool:
     return not isinstance(value, str) and datetime.MINYEAR < value.year < datetime.MAXYEAR
 
 
-_ENDS: dict[str, Callable[[Any], bool]] = {
+_RANGE_CHECKS: dict[str, Callable[[Any], bool]] = {
     "DATE": _is_finite,
     "TIMESTAMP": _is_finite,
     "HUGEINT": lambda value: abs(value) < 10**38,

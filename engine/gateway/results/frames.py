@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...errors import NotSupportedError
 from ...storage import duck
-from ...storage.converting import converter
+from ...storage.conversion import converter
 from ...types import Column, quote_string
 from .result import Result
 
@@ -28,9 +28,9 @@ _NESTED_BIT = re.compile(r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|(?<=[ (])BIT(?=[\[,
 
 def to_pandas(result: Result, *, date_as_object: bool = False, count: int | None = None) -> Any:
     """Return the remaining rows, or at most `count` of them, as a DataFrame. Raises errors.Error."""
-    needed("pandas")
+    import_optional("pandas")
     frame = _converted(result, lambda holder: holder.df(date_as_object=date_as_object), count)
-    names = distinct(column.name for column in result.columns)
+    names = deduplicate_names(column.name for column in result.columns)
     if list(frame.columns) != names:
         frame.columns = names
     return frame
@@ -38,18 +38,20 @@ def to_pandas(result: Result, *, date_as_object: bool = False, count: int | None
 
 def to_numpy(result: Result) -> dict[str, Any]:
     """Return the remaining rows as one array per column, with NULLs masked. Raises errors.Error."""
-    needed("numpy")
+    import_optional("numpy")
     arrays = _converted(result, lambda holder: holder.fetchnumpy(), None)
-    return dict(zip(distinct(column.name for column in result.columns), arrays.values(), strict=True))
+    return dict(
+        zip(deduplicate_names(column.name for column in result.columns), arrays.values(), strict=True)
+    )
 
 
 def to_polars(result: Result, batch_rows: int) -> Any:
     """Return the remaining rows as a polars DataFrame. Raises errors.Error."""
-    polars, table = needed("polars"), result.fetch_arrow_table(batch_rows)
-    return polars.DataFrame(table.rename_columns(distinct(table.schema.names)))
+    polars, table = import_optional("polars"), result.fetch_arrow_table(batch_rows)
+    return polars.DataFrame(table.rename_columns(deduplicate_names(table.schema.names)))
 
 
-def needed(package: str) -> ModuleType:
+def import_optional(package: str) -> ModuleType:
     """Import an optional dependency. Raises NotSupportedError if it is not installed."""
     try:
         return importlib.import_module(package)
@@ -61,7 +63,7 @@ def needed(package: str) -> ModuleType:
         ) from None
 
 
-def distinct(names: Iterable[str]) -> list[str]:
+def deduplicate_names(names: Iterable[str]) -> list[str]:
     """Make column names unique, ignoring case, by appending `_1`, `_2`, … to duplicates."""
     found: dict[str, str] = {}
     counts: dict[str, int] = {}
@@ -77,7 +79,7 @@ def distinct(names: Iterable[str]) -> list[str]:
 def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | None) -> Any:
     if count is None and result.waits_in_duckdb:
         return result.take_all(convert)
-    table = result.fetch_arrow_table() if count is None else _some(result, count)
+    table = result.fetch_arrow_table() if count is None else _fetch_up_to(result, count)
     table = _for_duckdb(table, result.columns)
     with converter() as connection:
         if (zone := zone_of(table.schema)) is not None:
@@ -87,7 +89,7 @@ def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | N
         return duck.guarded(lambda: convert(typed))
 
 
-def _some(result: Result, count: int) -> pa.Table:
+def _fetch_up_to(result: Result, count: int) -> pa.Table:
     import pyarrow as pa
 
     schema, batches = result.fetch_record_batch().schema, []

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ...errors import Error, NotSupportedError, QueryCanceledError
 from ...lazy import dataclass
-from ...parser.sequences import draws
+from ...parser.sequences import may_advance_sequence
 from ...storage import duck
 from ...storage.error_monitor import OUT_OF_MEMORY
 from ...storage.returning import Texts
@@ -52,8 +52,8 @@ exactly = Always(is_exact=True)
 plainly = Always(is_exact=True, is_plain=True)
 
 
-class Opening:
-    """An `Opening` starts a query and builds its result: call `run`, then `result`.
+class QueryStart:
+    """An `QueryStart` starts a query and builds its result: call `run`, then `result`.
 
     `parsed` is passed to `duck.execute`. Without `wants_arrow`, rows are Python values. `names` overrides the column
     names. `failure` returns the underlying cause, if any, of an error that the connection raises.
@@ -129,7 +129,7 @@ class Opening:
     def _run_for_arrow(self, wants: WantsArrow) -> bool:
         """Try to start the query in the requested format, and return whether it was started."""
         is_sure = isinstance(wants, Always)
-        if not is_sure and draws(self._sql):
+        if not is_sure and may_advance_sequence(self._sql):
             return False  # Describing the columns would waste sequence values.
         duck.abandon(self._connection)
         if isinstance(wants, Always) and wants.is_plain and not self._parameters:

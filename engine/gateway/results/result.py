@@ -26,7 +26,7 @@ from ...errors import (
     as_error,
     is_bug,
 )
-from ...parser.sequences import draws
+from ...parser.sequences import may_advance_sequence
 from ...retry import until
 from ...storage import duck
 from ...types import Column, Row
@@ -38,7 +38,7 @@ if TYPE_CHECKING:
 
     from ...interruption import Running
     from ...monitoring.execution import Execution
-    from .answers import Copy
+    from .answers import ResultCopy
     from .arrow import ArrowRows
 
 _READER_STOP_S = 10.0
@@ -108,7 +108,7 @@ class Result:
         self._arrow = arrow
         self._arrow_waits = arrow is not None and arrow.waits
         """This is true if rows are pending in `_arrow`, and false if they are in memory or converted from values."""
-        self._instead: Result | None = None
+        self._rerun_result: Result | None = None
         """This is the result of rerunning the query for Arrow."""
         self._arrow_only = arrow is not None
 
@@ -117,7 +117,7 @@ class Result:
         self._interrupt = interrupt
         self._before_rows: Callable[[], None] | None = None
         self._count = 0
-        self._copy: Copy | None = None
+        self._copy: ResultCopy | None = None
         self._failure: Error | None = None
         self._closed = False
 
@@ -212,7 +212,7 @@ class Result:
         again = self.again
         if again is None or not self.streaming or self._arrow is not None or self.held_arrow is not None:
             return False
-        if not self._values_will_do():
+        if not self._should_convert_values():
             self._run_again(again)
             return False
         return self._source is None and length_hint(self._ahead) <= most_rows
@@ -223,26 +223,26 @@ class Result:
         source, self.again = self._source, None
         if not isinstance(source, duck.Connection):
             raise InternalError("result rows are not attached to a connection")
-        self._pass_copy()
+        self._bypass_copy()
         try:
-            taken = self._for_reader(
-                lambda: self._ending(lambda: duck.guarded(lambda: take(source), self._text))
+            taken = self._read_cancelably(
+                lambda: self._read_or_end(lambda: duck.guarded(lambda: take(source), self._text))
             )
         except BaseException:
             self._give_up()
             raise
-        self._note_rows(len(next(iter(taken.values())) if isinstance(taken, dict) else taken))
+        self._count_rows(len(next(iter(taken.values())) if isinstance(taken, dict) else taken))
         self._finish()
         return taken
 
-    def copy_to(self, copy: Copy) -> None:
+    def copy_to(self, copy: ResultCopy) -> None:
         """Pass the rows to `copy` as they are fetched. No row may have been read yet."""
         if self._arrow is None:
             self._copy = copy
         else:
             self._arrow.pass_through(copy.passing)
 
-    def _pass_copy(self) -> None:
+    def _bypass_copy(self) -> None:
         """Detach the copy, because the rows are being fetched in a format that it cannot store."""
         copy, self._copy = self._copy, None
         if copy is not None:
@@ -272,7 +272,7 @@ class Result:
             self._give_up()
         try:
             arrow = self._arrow
-            if arrow is not None and self._arrow_waits and self._ending(lambda: arrow.keep(count)):
+            if arrow is not None and self._arrow_waits and self._read_or_end(lambda: arrow.keep(count)):
                 self._finish()
             while self._source is not None and len(rows) < count:
                 rows += self._read(count)
@@ -335,15 +335,15 @@ class Result:
         self._closed = True
         deque(self._ahead, maxlen=0)  # This also ends any active iteration.
         self._give_up()
-        if self._instead is not None:
-            self._instead.close()
+        if self._rerun_result is not None:
+            self._rerun_result.close()
 
     def stop_reader(self) -> None:
         """Cancel a fetch in another thread, and wait until it has left the connection. `close` must follow."""
         self._closed, running = True, self.running
         if running is not None and running.busy and running is not interruption.current():
             running.cancel()
-            with interruption.undisturbed():
+            with interruption.uninterruptible():
                 until(lambda: not running.busy, _READER_STOP_S)
 
     def abort(self, error: Error) -> None:
@@ -381,9 +381,9 @@ class Result:
         if self._source is None:
             self.check()
             return []
-        return self._for_reader(lambda: self._read(size))
+        return self._read_cancelably(lambda: self._read(size))
 
-    def _for_reader(self, read: Callable[[], _T]) -> _T:
+    def _read_cancelably(self, read: Callable[[], _T]) -> _T:
         """Call `read` as a cancelable operation and return its result."""
         running = self.running
         if running is None:
@@ -409,8 +409,8 @@ class Result:
             return []
         self.again = None  # A rerun would repeat the rows already read.
         fetch = source.fetchall if size is None else partial(source.fetchmany, size)
-        rows: list[Row] = self._ending(lambda: duck.guarded(fetch, self._text))
-        self._note_rows(len(rows))
+        rows: list[Row] = self._read_or_end(lambda: duck.guarded(fetch, self._text))
+        self._count_rows(len(rows))
         if self._copy is not None:
             self._copy.add(rows)
         # DuckDB returns a short batch only at the end, which saves one call for a small result.
@@ -418,7 +418,7 @@ class Result:
             self._finish()
         return rows
 
-    def _ending(self, read: Callable[[], _T]) -> _T:
+    def _read_or_end(self, read: Callable[[], _T]) -> _T:
         """Return the result of `read`, and end the stream if it fails."""
         try:
             found = read()
@@ -447,19 +447,19 @@ class Result:
         self._check_open()
         if batch_rows < 1:
             raise ProgrammingError("batch size must be at least 1", sqlstate="22023")
-        if self._instead is not None:
-            return self._instead._for_arrow(batch_rows)
+        if self._rerun_result is not None:
+            return self._rerun_result._for_arrow(batch_rows)
         if self._arrow is not None:
             return self._arrow
         from .arrow import rows_of_values
 
         if (waiting := self._waiting_arrow(is_whole=is_whole)) is not None:
-            self._pass_copy()
+            self._bypass_copy()
             self._arrow = waiting
             self._source, self.again, self._arrow_waits, self._arrow_only = None, None, True, True
             return waiting
         again = self.again
-        if again is not None and self.streaming and not self._values_will_do():
+        if again is not None and self.streaming and not self._should_convert_values():
             return self._run_again(again)._for_arrow(batch_rows)
         self._arrow = rows_of_values(self.columns, self.fetchmany, batch_rows)
         return self._arrow
@@ -477,17 +477,23 @@ class Result:
         ):
             return None
         if held is not None:
-            return self._ending(held)
+            return self._read_or_end(held)
         # This export materializes all rows outside DuckDB's memory limit, so it is unfit for streaming.
         if not (is_whole and isinstance(source, duck.Connection) and duck.is_exporting(source)):
             return None
-        return self._for_reader(lambda: self._ending(lambda: waiting_rows(source, self.columns, self._text)))
+        return self._read_cancelably(
+            lambda: self._read_or_end(lambda: waiting_rows(source, self.columns, self._text))
+        )
 
-    def _values_will_do(self) -> bool:
+    def _should_convert_values(self) -> bool:
         """Return whether to convert Python values instead of rerunning: they are few, or consume a sequence."""
         if any(self.arrow_types) or not are_exact(self.columns, []):
             return False
-        if self.execution is not None and draws(self.execution.statement) and are_exact(self.columns, None):
+        if (
+            self.execution is not None
+            and may_advance_sequence(self.execution.statement)
+            and are_exact(self.columns, None)
+        ):
             return True
         rows = self._pull(BATCH_ROWS)
         if self.streaming and len(rows) < BATCH_ROWS:
@@ -503,28 +509,28 @@ class Result:
         self._give_up()
         self._arrow_only = True
         try:
-            self._instead = again(self.arrow_types)
+            self._rerun_result = again(self.arrow_types)
         except Error as error:
             self._failure = error
             raise
-        return self._instead
+        return self._rerun_result
 
     def _next_batch(self, size: int) -> pa.RecordBatch | None:
         """Return a batch of 1 to `size` rows, or None at the end."""
         rows = self._for_arrow(size)
-        if self._instead is not None:
-            return self._instead._next_batch(size)
+        if self._rerun_result is not None:
+            return self._rerun_result._next_batch(size)
         if not self._arrow_waits:
             self.check()
             return rows.read(size)
-        batch = self._for_reader(lambda: self._ending(lambda: rows.read(size)))
+        batch = self._read_cancelably(lambda: self._read_or_end(lambda: rows.read(size)))
         if batch is None:
             self._finish()
         else:
-            self._note_rows(batch.num_rows)
+            self._count_rows(batch.num_rows)
         return batch
 
-    def _note_rows(self, count: int) -> None:
+    def _count_rows(self, count: int) -> None:
         self._count += count
         if self.execution is not None:
             self.execution.rows += count

@@ -26,8 +26,9 @@ _IN_MEMORY_BYTES = 8 << 20
 _FAILED = "could not buffer rows for a join on other nodes"
 
 
-class OfferedRows:
-    """`OfferedRows` buffers shuffle output until `close`, spilling to `directory`. `rows` and `bytes` are its size."""
+class ShuffleOutput:
+    """`ShuffleOutput` buffers shuffle output until `close`, spilling to `directory`. `rows` and `bytes` are its
+    size."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -76,21 +77,21 @@ class OfferedRows:
     def _read(self, start: int, length: int) -> bytes:
         with self._lock:  # A closed file's descriptor may have been reused.
             if self._is_closed or self._file is None:
-                raise gone()
+                raise rows_unavailable_error()
             try:
                 return os.pread(self._file.fileno(), length, start)
             except OSError as error:
                 raise file_error(error, _FAILED) from None
 
 
-def fetched(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
+def read_pieces(offers: Iterable[Iterable[bytes]]) -> pa.RecordBatchReader:
     """Return a lazy reader over the pieces of one or more shuffle outputs. Raises errors.Error."""
     batches = (batch for pieces in offers for piece in pieces for batch in unpacked(piece))
     first = next(batches)
     return pa.RecordBatchReader.from_batches(first.schema, chain([first], batches))
 
 
-def gone() -> OperationalError:
+def rows_unavailable_error() -> OperationalError:
     """Return the error for fetching rows whose session has moved on or ended."""
     return OperationalError(
         "the rows that another node buffered for this query are no longer available", sqlstate="08006"

@@ -9,7 +9,7 @@ import numpy as np
 import pyarrow as pa
 
 from ...storage import duck
-from ...storage.converting import converter
+from ...storage.conversion import converter
 
 _BATCH_BYTES = 64 << 20
 _BATCH_ROWS = 1 << 20

@@ -16,9 +16,9 @@ from functools import cached_property
 from threading import Lock
 from typing import TYPE_CHECKING, Protocol
 
-from ...access import closed_files
+from ...access import file_guard
 from ...access.audit import AuditLog
-from ...access.rights import Right
+from ...access.privileges import Privilege
 from ...access.roles import COLUMN, NO_USER, PUBLIC, RELATION, Access, Role
 from ...catalog.model import Catalog
 from ...errors import OperationalError, ProgrammingError, QueryCanceledError
@@ -63,7 +63,7 @@ class _Limits:
     locked_settings: dict[str, str]
 
 
-class Guarded(Protocol):
+class AccessControlHost(Protocol):
     """This protocol is the part of the gateway that access control uses."""
 
     catalogs: Catalogs
@@ -76,7 +76,7 @@ class Guarded(Protocol):
     def write_lock(self) -> AbstractContextManager[object]:
         """Return the lock that is held while the catalog changes."""
 
-    def asking(self) -> AbstractContextManager[duck.Connection]:
+    def internal_connection(self) -> AbstractContextManager[duck.Connection]:
         """Borrow a connection that belongs to no session."""
 
 
@@ -87,7 +87,7 @@ class AccessControl:
     Unix time in seconds, and tests may replace it.
     """
 
-    def __init__(self, gateway: Guarded, now: Callable[[], float] = time.time) -> None:
+    def __init__(self, gateway: AccessControlHost, now: Callable[[], float] = time.time) -> None:
         self._gateway = gateway
         self._now = now
         self.allow_files = False
@@ -98,28 +98,28 @@ class AccessControl:
         """The server sets this callback to disconnect clients whose role may no longer log in."""
         self._counted: tuple[Access | None, bool] = (None, False)
         self._limits: tuple[Access | None, dict[tuple[str, str], _Limits]] = (None, {})
-        self.of_roles = self
+        self.role_source = self
         """This instance owns the roles. All databases of a server share the roles of its main database."""
         self._followers: set[AccessControl] = set()
 
     def follow(self, main: AccessControl) -> None:
         """Start sharing the roles, audit log and file access policy of the server's main database."""
-        self.of_roles, self.audit, self.allow_files = main, main.audit, main.allow_files
+        self.role_source, self.audit, self.allow_files = main, main.audit, main.allow_files
         self.on_lost = main.on_lost
         main._followers.add(self)
         self._take_roles()
 
     def stop_following(self) -> None:
         """Stop receiving role changes, because the database is about to close."""
-        if self.of_roles is not self:
+        if self.role_source is not self:
             with self._gateway.write_lock:
-                self.of_roles._followers.discard(self)
+                self.role_source._followers.discard(self)
 
     def _take_roles(self) -> None:
         """Apply the main database's roles, even if saving fails: they are copied again on the next open."""
         with self._gateway.write_lock:
-            changed = self.rules.with_roles_of(self.of_roles.rules)
-            if self in self.of_roles._followers and changed != self.rules:
+            changed = self.rules.with_roles_of(self.role_source.rules)
+            if self in self.role_source._followers and changed != self.rules:
                 self._gateway.catalogs.conclude(_with_access(self._gateway.catalogs.in_force, changed))
 
     @property
@@ -146,7 +146,7 @@ class AccessControl:
         role = self.rules.find_same(client.user, client.identity)
         return role if role is not None and (role.login or client.protocol == JOBS) else None
 
-    def end_lost(self) -> None:
+    def abort_revoked_sessions(self) -> None:
         """After a role change, abort the sessions whose role no longer exists or may no longer log in."""
         for member in self._gateway.sessions.members():
             if self.is_lost(member.client):
@@ -157,7 +157,7 @@ class AccessControl:
         """Return whether a client's login role no longer exists or may no longer log in."""
         return bool(client.identity) and self.role_of(client) is None
 
-    def check_same(self, client: Client) -> Role:
+    def require_login_role(self, client: Client) -> Role:
         """Return a client's login role. Raises OperationalError (28000) if `role_of` finds none."""
         role = self.role_of(client)
         if role is None:
@@ -221,7 +221,7 @@ class AccessControl:
                 hint=f"Available databases: {', '.join(sorted(known))}.",
             )
 
-    def may_everything(self, client: Client) -> bool:
+    def is_unrestricted(self, client: Client) -> bool:
         """Return whether a client is exempt from all privilege checks."""
         return (not client.role or self.rules.is_superuser(client.role)) and self._is_unrestricted_user(
             client
@@ -238,9 +238,9 @@ class AccessControl:
     def current_role(self, client: Client) -> Role:
         """Return the role whose privileges apply. Raises errors.Error if the client may no longer have it."""
         if not client.role:
-            return self.check_same(client)
+            return self.require_login_role(client)
         if client.user:
-            self.check_same(client)
+            self.require_login_role(client)
         if not self.may_assume(client):
             raise ProgrammingError(
                 f'permission denied to set role "{client.role}"',
@@ -251,7 +251,7 @@ class AccessControl:
 
     def restricted_role(self, client: Client) -> Role | None:
         """Return `current_role`, or None if the client has all privileges inside the database."""
-        if self.may_everything(client) or not (self.has_users or client.role):
+        if self.is_unrestricted(client) or not (self.has_users or client.role):
             return None
         return self.current_role(client)
 
@@ -272,7 +272,7 @@ class AccessControl:
 
     def may_write(self, client: Client, table: tuple[str, str] | None = None) -> bool:
         """Return whether a client may write a table (None: any table), and so could block writers anyway."""
-        if not self.has_users or self.may_everything(client):
+        if not self.has_users or self.is_unrestricted(client):
             return True
         if table is None:
             return self._limits_of(client).writes
@@ -300,7 +300,7 @@ class AccessControl:
             found = limits[key] = _limits(rules, client.user.lower(), client.current_user.lower())
         return found
 
-    def keep_files_out(self) -> None:
+    def enable_file_restrictions(self) -> None:
         """Enable blocking file access per connection, and disable extension autoloading unless `allow_files`."""
         with self._closing:
             if self._keeps_out:
@@ -310,8 +310,8 @@ class AccessControl:
             self._keeps_out = True
 
     def _close_files(self) -> None:
-        with self._gateway.asking() as connection:
-            closed_files.make(connection)
+        with self._gateway.internal_connection() as connection:
+            file_guard.create_blocking_macros(connection)
             if not self.allow_files:
                 duck.execute(connection, "SET GLOBAL autoinstall_known_extensions = false")
                 duck.execute(connection, "SET GLOBAL autoload_known_extensions = false")
@@ -352,7 +352,7 @@ def _limits(rules: Access, user: str, current: str) -> _Limits:
     own = rules.find(user)
     priority = own.priority if own is not None and own.priority else rules.priority(current)
     tables = (one for one in (*rules.grants, *rules.owners) if one[0].startswith((RELATION, COLUMN)))
-    writes = any(rules.may_write(current, one) for one in tables) or rules.may(current, Right.DEFINE)
+    writes = any(rules.may_write(current, one) for one in tables) or rules.may(current, Privilege.DEFINE)
     locked = {
         name: value
         for role in map(rules.find, (current, user))

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
     from ...consensus.coordination.store import Store
     from ...errors import Error, Notice
-    from ...planner.balancing import Reader
+    from ...planner.load_balancer import Reader
     from ...settings import Balancer
     from ...storage.checksum import Checksums
     from ...types import Parameters, Row
@@ -124,7 +124,7 @@ class PrimarySession(Protocol):
         ...
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
-        """Upload rows that the next statement reads as the table `storage.rows.HANDED_IN`.
+        """Upload rows that the next statement reads as the table `storage.rows.INPUT_ROWS`.
 
         None discards the rows uploaded so far. Raises errors.Error.
         """

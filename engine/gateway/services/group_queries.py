@@ -26,7 +26,7 @@ TIMEOUT_S = 1.0
 _STEP_S = 0.05
 
 
-class _Question:
+class _GroupQuery:
     """This queries one group in its own thread. `answer` holds the rows or the error."""
 
     def __init__(self, groups: Groups, group: str, sql: str, timeout_s: float) -> None:
@@ -76,12 +76,12 @@ class _Question:
                 self.answer = error
 
 
-def answers_of(
+def query_groups(
     groups: Groups, names: Iterable[str], sql: str, timeout_s: float
 ) -> Mapping[str, Sequence[Row] | Error]:
     """Run a statement in each named group, and return its rows or error. Raises QueryCanceledError."""
     until_s = time.monotonic() + timeout_s
-    questions = {name: _Question(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
+    questions = {name: _GroupQuery(groups, name, sql, timeout_s) for name in dict.fromkeys(names)}
     try:
         for question in questions.values():
             question.wait(until_s)
@@ -91,9 +91,9 @@ def answers_of(
     return {name: question.answer for name, question in questions.items()}
 
 
-def answer_of(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence[Row]:
+def query_group(groups: Groups, name: str, sql: str, timeout_s: float) -> Sequence[Row]:
     """Run a statement in one group and return its rows. Raises errors.Error."""
-    answer = answers_of(groups, [name], sql, timeout_s)[name]
+    answer = query_groups(groups, [name], sql, timeout_s)[name]
     if isinstance(answer, Error):
         raise answer
     return answer
@@ -103,5 +103,5 @@ def ask_groups(
     groups: Groups | None, names: Iterable[str], sql: str, timeout_s: float = TIMEOUT_S
 ) -> Mapping[str, Sequence[Row]]:
     """Return a query's rows by group name, omitting groups that fail or time out."""
-    answers = {} if groups is None else answers_of(groups, names, sql, timeout_s)
+    answers = {} if groups is None else query_groups(groups, names, sql, timeout_s)
     return {name: answer for name, answer in answers.items() if not isinstance(answer, Error)}

@@ -52,16 +52,16 @@ class GroupSession(PrimarySession, Protocol):
     is_legacy: bool
     """This is true if the node runs release 4ef8a8df or earlier."""
 
-    def offer(self, request: Execute, *, is_dealt: bool) -> Offer:
+    def offer(self, request: Execute, *, is_partitioned: bool) -> Offer:
         """Run a query and buffer its rows in the group until the next offer or the end of the transaction.
 
-        `is_dealt` means that the rows are partitioned (`cluster/distributed/queries/shuffle_source.py`). Raises
+        `is_partitioned` means that the rows are partitioned (`cluster/distributed/queries/shuffle_source.py`). Raises
         errors.Error.
         """
         ...
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a statement that reads one partition of each offer as `storage.rows.HANDED_IN`. Raises errors.Error."""
+        """Run a statement that reads one partition of each offer as `storage.rows.INPUT_ROWS`. Raises errors.Error."""
         ...
 
     def begin_load(self, request: Execute) -> None:

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Protocol
 from ...catalog.model import Catalog
 from ...catalog.store import encode, for_archive
 from ...errors import Error, InternalError, OperationalError
-from ...storage.archive.records import Kind, Record, Stretch
+from ...storage.archive.records import Kind, Record, WalRange
 from ...storage.archive.spool import FOLDER, Spool
 from ...storage.directory import CATALOG_NAME, file_error, sync_directory, write_durably
 from ...storage.log import EntryKind
@@ -65,7 +65,7 @@ class MergedLogs:
         self._lock = threading.Lock()
         """This lock is held from timestamping a catalog until it is in `_catalogs`."""
         self._catalogs: list[Record] = []
-        self._log.date_by(self._clock)
+        self._log.start_timestamps(self._clock)
         gateway.catalogs.saving = self._saving
         gateway.merged_logs = self
 
@@ -82,14 +82,14 @@ class MergedLogs:
         spool = Spool(directory, gateway.catalogs.in_force.archive.timeline)
         if not spool.is_copy and spool.newest is not None:
             merged = cls(gateway, directory)
-            merged._clock.pass_by(spool.newest.last)
+            merged._clock.advance_to(spool.newest.last)
             merged._load_catalogs()
 
     def end(self) -> None:
         """Stop retaining records, and delete the saved catalog versions."""
         self._gateway.catalogs.saving = nullcontext
         self._gateway.merged_logs = None
-        self._log.stop_dating()
+        self._log.stop_timestamps()
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def restart(self) -> None:
@@ -106,9 +106,9 @@ class MergedLogs:
         """Return the position after which a timeline created now begins."""
         return self._clock.next_us()
 
-    def pass_by(self, time_us: int) -> None:
+    def advance_to(self, time_us: int) -> None:
         """Advance the clock so that all future records are later than `time_us`."""
-        self._clock.pass_by(time_us)
+        self._clock.advance_to(time_us)
 
     def waiting_bytes(self, _after: int) -> int:
         """Return 0, because no records wait for another node."""
@@ -122,7 +122,7 @@ class MergedLogs:
                 held.enter_context(store.mutex)
             yield self._clock.next_us()
 
-    def stretch(self, after: int) -> Stretch:
+    def stretch(self, after: int) -> WalRange:
         """Return the records after a position, up to now. Raises errors.Error, also during iteration."""
         after = max(after, self._released)
         with self._lock:
@@ -131,7 +131,7 @@ class MergedLogs:
             last = self._clock.next_us()
             catalogs = [one for one in self._catalogs if one[0] > after]
         self._read_to = 0
-        return Stretch(after, last, last, heapq.merge(catalogs, self._records(after, last)))
+        return WalRange(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
     def release(self, position: int) -> None:
         """Release the latest `stretch`, which ended at `position`, once it is stored elsewhere."""
@@ -219,7 +219,7 @@ class MergedLogs:
                 sync_directory(self._folder)
         except OSError as error:
             raise file_error(error, f'cannot read "{self._folder}"') from None
-        self._clock.pass_by(max(times, default=0))
+        self._clock.advance_to(max(times, default=0))
         self._catalogs = [
             (time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)) for time_us, data in kept
         ]

@@ -41,7 +41,7 @@ def _is_state(column: Column) -> bool:
     if STATE not in column.type:
         return False
     lexemes = significant(f"{column.type})")
-    return any(one.text == STATE and behind.kind is Kind.SYMBOL for one, behind in pairwise(lexemes))
+    return any(one.text == STATE and following.kind is Kind.SYMBOL for one, following in pairwise(lexemes))
 
 
 def as_values(
@@ -66,7 +66,7 @@ def cast_list(columns: Sequence[Column]) -> str:
     )
 
 
-def pattern_of(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
+def empty_query_like(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
     """Return an empty query with exactly the columns of `query` that reads no table. Raises errors.Error."""
     ((was_enabled,),) = duck.rows(connection, "SELECT system.main.current_setting('enable_optimizer')")
     # The optimizer is what eliminates the inner query.
@@ -84,7 +84,7 @@ def typed_nulls(
     found = {}
     for column in filter(_is_state, columns):
         one = f"SELECT {quote_identifier(column.name)} AS the_state FROM ({query}\n)"
-        pattern = pattern_of(connection, one, parameters)
+        pattern = empty_query_like(connection, one, parameters)
         found[column.name] = pattern[len("SELECT") : pattern.rindex("AS the_state")].strip()
     return found
 
@@ -94,7 +94,7 @@ def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
     return typed_nulls(connection, f"FROM {table}", _described(connection, table))
 
 
-def creating(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:
+def create_statements(create_sql: str, table: str, nulls: Mapping[str, str]) -> list[str]:
     """Return runnable statements that replace DuckDB's DDL for a table with states, given its `typed_nulls`."""
     for before, one in reversed(list(pairwise(significant(create_sql)))):
         # After these symbols it is an identifier.

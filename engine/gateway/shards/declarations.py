@@ -1,7 +1,7 @@
 """This module reconstructs a table's declared definition from its shards and the catalog's local keys.
 
 The results match what DuckDB reports for a legacy table with the same definition, so users and nodes of earlier
-releases cannot tell the two apart. `shown_keys.py` handles global and foreign keys.
+releases cannot tell the two apart. `key_descriptions.py` handles global and foreign keys.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from itertools import zip_longest
 
 from ...catalog.declarations import LocalDeclaration
 from ...catalog.model import KeyKind, Table, UniqueKey
-from ...parser.constraints import columns_at, is_of_table, items_of, spans_of
+from ...parser.constraints import columns_at, is_table_constraint, items_of, spans_of
 from ...parser.lexer import Lexeme, significant
 from ...storage import duck
 from ...types import quote_identifier
@@ -70,8 +70,8 @@ def declared_text(connection: duck.Connection, table: Table, text: str) -> str:
     start, end = columns_at(text), text.rindex(")")
     body = text[start:end]
     items = items_of(significant(body))
-    columns = [" ".join(_column(table, body, item)) for item in items if not is_of_table(item)]
-    constraints = [body[item[0].start : item[-1].end] for item in items if is_of_table(item)]
+    columns = [" ".join(_column(table, body, item)) for item in items if not is_table_constraint(item)]
+    constraints = [body[item[0].start : item[-1].end] for item in items if is_table_constraint(item)]
     for number, (key, declared) in enumerate(one for one in keys if not one[1].is_inline):
         constraints.insert(declared.checks_before + number, key_text(connection, key))
     return f"{text[:start]}({', '.join([*columns, *constraints])}{text[end:]}"

@@ -78,7 +78,7 @@ def all_texts(connection: duck.Connection) -> list[tuple[str, str]]:
     )
 
 
-def is_on(connection: duck.Connection, table: Table, number: int) -> bool:
+def exists_on_shard(connection: duck.Connection, table: Table, number: int) -> bool:
     """Return whether database shard `number` has a table of this name."""
     place = [shard.alias(number), table.schema, table.name]
     return bool(duck.rows(connection, f"SELECT 1 FROM system.main.duckdb_tables() WHERE {OF_TABLE}", place))
@@ -155,7 +155,7 @@ def constraints_of(connection: duck.Connection, table: Table) -> list[Constraint
     ]
 
 
-def constraint_called(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
+def find_constraint(connection: duck.Connection, table: Table, name: str) -> Constraint | None:
     """Find a constraint by its name or, failing that, by the name that DuckDB lists for it."""
     constraints = constraints_of(connection, table)
     by_name = {one.listed.lower(): one for one in reversed(constraints)}
@@ -223,7 +223,7 @@ def unique_keys(connection: duck.Connection, table: Table) -> list[tuple[str, ..
     return keys_of(connection, table) + indexes
 
 
-def homes_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> dict[int, str]:
+def index_locations(connection: duck.Connection, catalog: Catalog, name: tuple[str, str]) -> dict[int, str]:
     """Map each database shard that has the index (schema, name) to its qualified name there.
 
     Only the placements of the index's table are considered.
@@ -259,7 +259,7 @@ def owners_of_index(connection: duck.Connection, catalog: Catalog, name: tuple[s
     return [table for key in found if (table := catalog.table(*key)) is not None]
 
 
-def tables_beginning(connection: duck.Connection, schema: str, prefix: str) -> list[tuple[int, str]]:
+def tables_with_prefix(connection: duck.Connection, schema: str, prefix: str) -> list[tuple[int, str]]:
     """Return (database shard, name) for the tables in a schema whose names start with `prefix`."""
     found = duck.rows(
         connection,
@@ -335,21 +335,21 @@ def nullable_columns(connection: duck.Connection, table: Table) -> frozenset[str
     return frozenset(str(row[0]).lower() for row in described if row[2] == "YES")
 
 
-def note_change(writer: ShardWriter, change: int) -> None:
+def record_schema_change(writer: ShardWriter, change: int) -> None:
     """Record in a shard's open transaction that it has applied schema change number `change`."""
     table = f"{shard.alias(writer.number)}.duckraft.changes"
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT CAST({change} AS BIGINT) AS last")
 
 
-def note_committed(writer: ShardWriter, transaction: str) -> None:
+def record_ddl_commit(writer: ShardWriter, transaction: str) -> None:
     """Write a commit marker to the reference shard, inside a transaction that has run DDL."""
     table = f"{shard.alias(writer.number)}.duckraft.committed"
     writer.execute(f"CREATE OR REPLACE TABLE {table} AS SELECT {quote_string(transaction)} AS last")
 
 
 def last_committed(connection: duck.Connection) -> str:
-    """Return the transaction id last recorded by `note_committed`, or an empty string."""
-    if not tables_beginning(connection, "duckraft", "committed"):
+    """Return the transaction id last recorded by `record_ddl_commit`, or an empty string."""
+    if not tables_with_prefix(connection, "duckraft", "committed"):
         return ""
     return str(duck.rows(connection, f"SELECT last FROM {shard.REFERENCE_ALIAS}.duckraft.committed")[0][0])
 

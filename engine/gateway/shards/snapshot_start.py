@@ -8,7 +8,7 @@ from ...catalog.model import REFERENCE_SHARD
 from ...storage import duck, shard
 
 
-def look(connection: duck.Connection, numbers: Collection[int]) -> None:
+def start_snapshot(connection: duck.Connection, numbers: Collection[int]) -> None:
     """Take an open DuckDB transaction's snapshot of the given shards and the reference shard.
 
     Nothing happens for no shards, as in a database without tables.

@@ -12,7 +12,7 @@ from dataclasses import astuple
 from typing import TYPE_CHECKING
 
 from ...catalog.model import REFERENCE_SHARD
-from ...catalog.standby import Place
+from ...catalog.standby import ReplayPosition
 from ...errors import SerializationError
 from ...storage import duck, shard
 
@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _TABLE = f"{shard.alias(REFERENCE_SHARD)}.duckraft.followed"
 
 
-def followed(connection: duck.Connection, timeline: str) -> Place | None:
+def followed(connection: duck.Connection, timeline: str) -> ReplayPosition | None:
     """Return the last recorded position on a timeline, or None. Raises errors.Error."""
     is_there = (
         "SELECT 1 FROM system.main.duckdb_tables()"
@@ -33,7 +33,7 @@ def followed(connection: duck.Connection, timeline: str) -> Place | None:
     found = duck.rows(
         connection, f"SELECT position, resume, time_us FROM {_TABLE} WHERE timeline = ?", [timeline]
     )
-    return Place(*found[0]) if found else None
+    return ReplayPosition(*found[0]) if found else None
 
 
 def begin_following(writer: ShardWriter, timeline: str) -> None:
@@ -43,7 +43,9 @@ def begin_following(writer: ShardWriter, timeline: str) -> None:
     writer.execute(f"INSERT INTO {_TABLE} VALUES (?, 0, 0, 0) ON CONFLICT DO NOTHING", [timeline])
 
 
-def note_followed(writer: ShardWriter, timeline: str, before: Place, after: Place) -> None:
+def advance_standby_position(
+    writer: ShardWriter, timeline: str, before: ReplayPosition, after: ReplayPosition
+) -> None:
     """Advance the position. Raises errors.Error, or SerializationError if it is no longer `before`."""
     changed = writer.execute(
         f"UPDATE {_TABLE} SET position = ?, resume = ?, time_us = ? WHERE timeline = ? AND position = ?",

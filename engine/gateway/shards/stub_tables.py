@@ -28,7 +28,7 @@ from .names import shard_table
 if TYPE_CHECKING:
     from collections.abc import Mapping, Sequence
 
-    from ...catalog.model import GroupedTable, Table
+    from ...catalog.model import DistributedTable, Table
 
 log = logger("duckraft.recovery")
 
@@ -65,16 +65,17 @@ def with_rowid(table: Table) -> Table:
 
 
 def index_names(made_by: Sequence[str]) -> set[str]:
-    """Return the lowercase index names in a `GroupedTable.made_by`."""
+    """Return the lowercase index names in a `DistributedTable.made_by`."""
     return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
-def has_states(one: GroupedTable) -> bool:
-    """Return whether a table has aggregate state columns, judging by the DDL from `aggregate_states.creating`."""
+def has_states(one: DistributedTable) -> bool:
+    """Return whether a table has aggregate state columns, judging by the DDL from
+    `aggregate_states.create_statements`."""
     return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
 
 
-def make(connection: duck.Connection, one: GroupedTable) -> None:
+def make(connection: duck.Connection, one: DistributedTable) -> None:
     """Create or replace a distributed table's stub and views. Raises errors.Error."""
     table = one.table
     duck.execute(connection, f"ATTACH IF NOT EXISTS ':memory:' AS {DATABASE}")
@@ -132,7 +133,7 @@ def _bare(table: Table) -> str:
     return f"CREATE TABLE {empty_table(table)} ({', '.join(columns)})"
 
 
-def _refusal(one: GroupedTable, table: Table, nulls: Mapping[str, str]) -> str:
+def _refusal(one: DistributedTable, table: Table, nulls: Mapping[str, str]) -> str:
     """Return a query over the stub that binds normally but raises an error when executed."""
     select = "*, rowid" if table.columns[-1] is ROWID else "*"
     collated = {name: f" COLLATE {kind}" for sql in one.made_by[:1] for name, kind in collations_in(sql)}

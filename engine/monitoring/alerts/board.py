@@ -1,7 +1,7 @@
 """The alert board holds the current state and recent history of a database's alerts.
 
 In a cluster, the node that evaluates the rules sends its board to the other nodes, so each can display it and take over
-evaluation. Per-node alerts (`OF_EACH_NODE`) stay local.
+evaluation. Per-node alerts (`PER_NODE_RULES`) stay local.
 
 The board is thread-safe, and records every notification in a bounded history. `states.py` defines the transitions, and
 `notifications.py` delivers the events.
@@ -14,9 +14,9 @@ from collections import deque
 from collections.abc import Collection
 
 from ...catalog.alert_rules import AlertRule
-from .builtin import OF_EACH_NODE
+from .builtin import PER_NODE_RULES
 from .snapshots import Entry, Snapshot
-from .states import AlertEvent, AlertState, Happening, Look, next_state
+from .states import AlertEvent, AlertEventKind, AlertState, Evaluation, next_state
 
 HISTORY = 1000
 """The history holds this many events."""
@@ -29,22 +29,24 @@ class AlertBoard:
 
     def __init__(self) -> None:
         self._known: dict[str, Entry] = {}
-        self._told_here: set[str] = set()
+        self._fired_here: set[str] = set()
         """These are the keys of unresolved alerts that this node reported as fired."""
         self._history: deque[AlertEvent] = deque(maxlen=HISTORY)
         self._lock = threading.Lock()
 
-    def note(self, rule: AlertRule, look: Look, now: float, *, is_silenced: bool) -> AlertEvent | None:
+    def note(
+        self, rule: AlertRule, evaluation: Evaluation, now: float, *, is_silenced: bool
+    ) -> AlertEvent | None:
         """Apply a rule's evaluation, and return the event to send, if any."""
         with self._lock:
-            after, event = next_state(rule, self.state(rule.key), look, now, is_silenced=is_silenced)
+            after, event = next_state(rule, self.state(rule.key), evaluation, now, is_silenced=is_silenced)
             self._known[rule.key] = Entry(rule.name, rule.level, after)
             if event is not None:
                 self._history.append(event)
-                if event.event is Happening.FIRED and rule.key not in OF_EACH_NODE:
-                    self._told_here.add(rule.key)
-                elif event.event is Happening.RESOLVED:
-                    self._told_here.discard(rule.key)
+                if event.event is AlertEventKind.FIRED and rule.key not in PER_NODE_RULES:
+                    self._fired_here.add(rule.key)
+                elif event.event is AlertEventKind.RESOLVED:
+                    self._fired_here.discard(rule.key)
             return event
 
     def record(self, event: AlertEvent) -> None:
@@ -56,7 +58,7 @@ class AlertBoard:
         """Drop the alerts that are not in `keys`, and return `resolved` events for those that had fired."""
         with self._lock:
             gone = [self._known.pop(key) for key in [known for known in self._known if known not in keys]]
-            self._told_here &= self._known.keys()
+            self._fired_here &= self._known.keys()
             events = [one.over(now, "its rule was dropped") for one in gone if one.state.is_told]
             self._history.extend(events)
             return events
@@ -69,8 +71,8 @@ class AlertBoard:
     def snapshot(self) -> Snapshot:
         """Return the state that other nodes need to display the alerts and take over evaluation."""
         with self._lock:
-            entries = {key: one for key, one in self._known.items() if key not in OF_EACH_NODE}
-            events = [event for event in self._history if event.name.lower() not in OF_EACH_NODE]
+            entries = {key: one for key, one in self._known.items() if key not in PER_NODE_RULES}
+            events = [event for event in self._history if event.name.lower() not in PER_NODE_RULES]
             return Snapshot(entries, tuple(events[-_SHARED:]))
 
     def adopt(self, snapshot: Snapshot, now: float) -> list[AlertEvent]:
@@ -79,16 +81,16 @@ class AlertBoard:
         Earlier snapshots cannot be used to find these alerts, because messages from two nodes may be reordered.
         """
         with self._lock:
-            told = {key: self._known[key] for key in self._told_here}
+            fired = {key: self._known[key] for key in self._fired_here}
             events = [
                 one.over(now, "another node now evaluates it")
-                for key, one in told.items()
+                for key, one in fired.items()
                 if not snapshot.knows_of(key, one)
             ]
-            self._told_here.clear()
+            self._fired_here.clear()
             known = set(self._history)
             self._history.extend(event for event in (*snapshot.events, *events) if event not in known)
-            own = {key: one for key, one in self._known.items() if key in OF_EACH_NODE}
+            own = {key: one for key, one in self._known.items() if key in PER_NODE_RULES}
             self._known = {**snapshot.entries, **own}
             return events
 

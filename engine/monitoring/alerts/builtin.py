@@ -21,7 +21,7 @@ _IN_GROUP = "group_name || ' on ' || node"
 _CERTIFICATE = "purpose || ' on ' || node || ' (' || strftime(valid_until, '%Y-%m-%d') || ')'"
 _LIFETIME_S = "(epoch(valid_until) - epoch(valid_from))"
 
-OF_CLUSTERS: tuple[AlertRule, ...] = (
+CLUSTER_RULES: tuple[AlertRule, ...] = (
     AlertRule(
         "no_quorum",
         "(SELECT NOT has_quorum FROM duckraft.replication)",
@@ -117,7 +117,7 @@ OF_CLUSTERS: tuple[AlertRule, ...] = (
 )
 """These rules apply only to clusters."""
 
-OF_ALL: tuple[AlertRule, ...] = (
+COMMON_RULES: tuple[AlertRule, ...] = (
     AlertRule(
         "disk_full",
         f"(SELECT {_NODES_WHY} FROM duckraft.nodes WHERE ailments LIKE '%disk%') IS NOT NULL",
@@ -285,16 +285,16 @@ OF_ALL: tuple[AlertRule, ...] = (
     ),
 )
 
-OF_EACH_NODE = frozenset({"no_primary"})
+PER_NODE_RULES = frozenset({"no_primary"})
 """Every node evaluates and reports these rules itself, because another node may be unable to, or may disagree."""
 
-BUILT_IN = {rule.key: rule for rule in (*OF_CLUSTERS, *OF_ALL)}
+BUILT_IN = {rule.key: rule for rule in (*CLUSTER_RULES, *COMMON_RULES)}
 """This maps each built-in rule's key to the rule."""
 
-_OF_ROWS = frozenset({"shard_skew"})
+_DATA_RULES = frozenset({"shard_skew"})
 
 
-def of_standby(rules: AlertRules) -> AlertRules:
+def standby_rules(rules: AlertRules) -> AlertRules:
     """Return the rules about a standby itself. Its source evaluates the rest, so they would notify twice."""
-    kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _OF_ROWS)
-    return replace(rules, defined=kept, dropped=rules.dropped | _OF_ROWS)
+    kept = tuple(rule for rule in rules.defined if rule.key in BUILT_IN.keys() - _DATA_RULES)
+    return replace(rules, defined=kept, dropped=rules.dropped | _DATA_RULES)

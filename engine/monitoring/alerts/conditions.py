@@ -1,7 +1,7 @@
 """This module evaluates alert conditions as queries, in read-only sessions with a timeout.
 
-Any failure is returned in `Look.error`, and a closed session is replaced. A condition runs with exactly the privileges
-of its rule's owner. `watch.py` schedules the evaluations, and `database.py` opens the sessions.
+Any failure is returned in `Evaluation.error`, and a closed session is replaced. A condition runs with exactly the
+privileges of its rule's owner. `watch.py` schedules the evaluations, and `database.py` opens the sessions.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from ...catalog.alert_rules import AlertRule
 from ...errors import Error, ProgrammingError, QueryCanceledError
 from ...parser.brackets import NESTING, outermost
 from ...parser.lexer import Kind, Lexeme, significant
-from ...parser.sequences import draws
-from .states import Look
+from ...parser.sequences import may_advance_sequence
+from .states import Evaluation
 
 LIMIT_S, PATIENT_LIMIT_S = 3.0, 10.0
 """These are the timeouts for a normal evaluation and for the retry after a timeout."""
 
-_BEGINNING = (
+_SESSION_SETUP = (
     "SET consistency = 'weak'",  # Monitoring matters most when there is no quorum.
     "SET default_transaction_read_only = on",
     "SELECT 1 FROM duckraft.state",  # This triggers lazy loading before the timeout applies.
@@ -33,7 +33,7 @@ _LONGEST_TEXT = 500
 _USER_IS_GONE = "28000"
 
 
-class AskingSession(Protocol):
+class AlertSession(Protocol):
     """This protocol is the part of a database session that alert evaluation uses."""
 
     @property
@@ -60,28 +60,28 @@ class Conditions:
     `open_session` takes a role name, which is empty for the embedding program.
     """
 
-    def __init__(self, open_session: Callable[[str], AskingSession]) -> None:
+    def __init__(self, open_session: Callable[[str], AlertSession]) -> None:
         self._open = open_session
-        self._sessions: dict[str, AskingSession] = {}
+        self._sessions: dict[str, AlertSession] = {}
 
-    def look(self, rule: AlertRule, *, patiently: bool = False) -> Look:
+    def look(self, rule: AlertRule, *, patiently: bool = False) -> Evaluation:
         """Evaluate a rule's condition. `patiently` selects the longer timeout."""
         limit_s = PATIENT_LIMIT_S if patiently else LIMIT_S
         try:
             session = self._session(rule.owner)
             session.execute(f"SET statement_timeout = '{limit_s * 1000:.0f}ms'").close()
-            ((is_true, value),) = session.execute(question(rule.condition)).fetchall()
+            ((is_true, value),) = session.execute(condition_query(rule.condition)).fetchall()
         except Error as error:
             if error.sqlstate == _USER_IS_GONE and rule.owner in self._sessions:
                 self._sessions.pop(rule.owner).close()  # A new role may have this name by now.
-            return Look(
+            return Evaluation(
                 error=error.message[:_LONGEST_TEXT], was_cut_short=isinstance(error, QueryCanceledError)
             )
         if isinstance(value, float) and not math.isfinite(value):
-            return Look(
+            return Evaluation(
                 error="value is not a number because of a division by zero; use nullif(…, 0) to get NULL"
             )
-        return Look(is_true is True, None if value is None else _text(value))
+        return Evaluation(is_true is True, None if value is None else _text(value))
 
     def cancel(self) -> None:
         """Cancel the evaluation in progress."""
@@ -94,12 +94,12 @@ class Conditions:
             session.close()
         self._sessions.clear()
 
-    def _session(self, owner: str) -> AskingSession:
+    def _session(self, owner: str) -> AlertSession:
         known = self._sessions.get(owner)
         if known is None or known.closed:
             known = self._open(owner)
             try:
-                for statement in _BEGINNING:
+                for statement in _SESSION_SETUP:
                     known.execute(statement).fetchall()
             except Error:
                 known.close()
@@ -108,7 +108,7 @@ class Conditions:
         return known
 
 
-def question(condition: str) -> str:
+def condition_query(condition: str) -> str:
     """Return a query for a condition's truth value and its compared value, which is `x` in `x > 5`."""
     compared = _compared(condition)
     return f"SELECT ({condition}\n), {'NULL' if compared is None else f'({compared})'}"
@@ -119,12 +119,12 @@ def check(condition: str, run: Callable[[str], Any]) -> None:
 
     Raises errors.Error, with a position relative to the condition, if it can never be evaluated.
     """
-    if draws(condition):
+    if may_advance_sequence(condition):
         raise ProgrammingError("alert condition cannot modify data or sequences", sqlstate="42501")
     if not _is_one_expression(condition):
         raise ProgrammingError("unbalanced parentheses in alert condition", sqlstate="42601")
     try:
-        kind = run(f"DESCRIBE {question(condition)}").fetchall()[0][1]
+        kind = run(f"DESCRIBE {condition_query(condition)}").fetchall()[0][1]
     except Error as error:
         at = (error.position or 0) - len("DESCRIBE SELECT (")
         error.position = at if 0 < at <= len(condition) else None

@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING
 
 from ...catalog.alert_rules import Level
 from ...threads import start_thread
-from .states import AlertEvent, Happening
+from .states import AlertEvent, AlertEventKind
 
 if TYPE_CHECKING:
     from .webhook import Origin, Webhook
 
 Callback = Callable[[AlertEvent], object]
 
-WAITING = 1000
+MAX_QUEUED = 1000
 """Each callback's queue holds this many events."""
 _LAST_S = 1.0
 """Shutdown waits at most this long for a callback's queued events."""
@@ -51,12 +51,12 @@ class Notifications:
         self.origin: Callable[[], Origin] | None = None
         """A cluster node sets this to identify itself in webhook messages."""
         self._webhook: Webhook | None = None
-        self._callbacks: list[_Courier] = []
+        self._callbacks: list[_CallbackWorker] = []
         self._lock = threading.Lock()
 
     def on_alert(self, callback: Callback) -> Callable[[], None]:
         """Subscribe a callback to all future events, and return a function that unsubscribes it."""
-        courier = _Courier(callback)
+        courier = _CallbackWorker(callback)
         with self._lock:
             self._callbacks.append(courier)
 
@@ -69,25 +69,25 @@ class Notifications:
 
     def tell(self, event: AlertEvent) -> None:
         """Send an event to the log and the callbacks, and to the webhook if it is `fired` or `resolved`."""
-        level = logging.INFO if event.event is Happening.RESOLVED else _LEVELS[event.level]
+        level = logging.INFO if event.event is AlertEventKind.RESOLVED else _LEVELS[event.level]
         about = {"alert": event.name, "level": event.level.value}
         log.log(level, "alert %s %s: %s", event.name, event.event, event.message, extra=about)
         with self._lock:
             couriers = list(self._callbacks)
         for courier in couriers:
             courier.give(event)
-        if event.event in (Happening.FIRED, Happening.RESOLVED) and self._webhook_url():
+        if event.event in (AlertEventKind.FIRED, AlertEventKind.RESOLVED) and self._webhook_url():
             self._sender().tell(event)
 
     def test(self, event: AlertEvent) -> list[tuple[str, str]]:
         """Send a test event now, and return (receiver, outcome) pairs."""
         self.tell(event)
-        told = [("log", "written"), ("callbacks", f"{len(self._callbacks)} called")]
+        outcomes = [("log", "written"), ("callbacks", f"{len(self._callbacks)} called")]
         if url := self._webhook_url():
-            from .webhook import Origin, place_of, test  # Imported lazily: it loads an HTTP client.
+            from .webhook import Origin, redacted_url, test  # Imported lazily: it loads an HTTP client.
 
-            told.append((place_of(url), test(url, event, (self.origin or Origin)()) or "taken"))
-        return told
+            outcomes.append((redacted_url(url), test(url, event, (self.origin or Origin)()) or "taken"))
+        return outcomes
 
     def _sender(self) -> Webhook:
         with self._lock:
@@ -107,12 +107,12 @@ class Notifications:
             self._webhook.close()
 
 
-class _Courier:
+class _CallbackWorker:
     """This delivers events to one callback in a dedicated thread."""
 
     def __init__(self, callback: Callback) -> None:
         self._callback = callback
-        self._waiting: queue.Queue[AlertEvent | None] = queue.Queue(WAITING)
+        self._waiting: queue.Queue[AlertEvent | None] = queue.Queue(MAX_QUEUED)
         self._thread = start_thread(self._run, name="duckraft-alert-callback", daemon=True)
 
     def give(self, event: AlertEvent) -> None:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from ...cache import BoundedCache
 from .states import AlertEvent
 
-WAITING = 1000
+MAX_QUEUED = 1000
 FIRST_S, LONGEST_S = 1.0, 60.0
 """These are the initial and maximum retry delays."""
 GIVE_UP_S = 3600.0
@@ -20,7 +20,7 @@ class Outbox:
     """An `Outbox` holds undelivered events. It is not thread-safe, and times are Unix seconds."""
 
     def __init__(self) -> None:
-        self._waiting: BoundedCache[str, AlertEvent] = BoundedCache(WAITING)
+        self._waiting: BoundedCache[str, AlertEvent] = BoundedCache(MAX_QUEUED)
         """The queued events are keyed by alert, oldest first."""
         self._failures = 0
         self._next_at = 0.0

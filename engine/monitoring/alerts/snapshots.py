@@ -14,7 +14,7 @@ import msgspec
 
 from ...catalog.alert_rules import Level
 from ...lazy import dataclass
-from .states import AlertEvent, AlertState, Happening
+from .states import AlertEvent, AlertEventKind, AlertState
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +29,7 @@ class Entry:
         """Return the `resolved` event for a fired alert that ends for the reason `why`."""
         began_at = self.state.true_since or self.state.since
         message = f"{why}: {self.state.message}"
-        return AlertEvent(now, self.name, self.level, Happening.RESOLVED, None, message, began_at)
+        return AlertEvent(now, self.name, self.level, AlertEventKind.RESOLVED, None, message, began_at)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +39,13 @@ class Snapshot:
     entries: Mapping[str, Entry]
     events: tuple[AlertEvent, ...]
 
-    def knows_of(self, key: str, told: Entry) -> bool:
+    def knows_of(self, key: str, fired: Entry) -> bool:
         """Return whether the sender knows of a fired alert: it also fires there, or was resolved since."""
         known = self.entries.get(key)
         return (known is not None and known.state.is_told) or any(
-            event.event is Happening.RESOLVED and event.name == told.name and event.at >= told.state.since
+            event.event is AlertEventKind.RESOLVED
+            and event.name == fired.name
+            and event.at >= fired.state.since
             for event in self.events
         )
 

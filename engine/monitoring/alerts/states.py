@@ -29,7 +29,7 @@ class State(StrEnum):
     FAILING = "failing"
 
 
-class Happening(StrEnum):
+class AlertEventKind(StrEnum):
     """These are the kinds of alert event.
 
     FAILED means that the condition cannot be evaluated, and TEST is a user's delivery test. UNDELIVERED means that the
@@ -44,7 +44,7 @@ class Happening(StrEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Look:
+class Evaluation:
     """This is the result of evaluating a condition.
 
     `value` is the compared value as text. `error` explains a failure, and `was_cut_short` marks it as a timeout.
@@ -79,19 +79,24 @@ class AlertEvent:
     at: float
     name: str
     level: Level
-    event: Happening
+    event: AlertEventKind
     value: str | None
     message: str
     began_at: float
 
 
 def next_state(
-    rule: AlertRule, before: AlertState | None, look: Look, now: float, *, is_silenced: bool = False
+    rule: AlertRule,
+    before: AlertState | None,
+    evaluation: Evaluation,
+    now: float,
+    *,
+    is_silenced: bool = False,
 ) -> tuple[AlertState, AlertEvent | None]:
     """Return an alert's next state and the event to send, if any. `before` is None the first time."""
     is_told = before is not None and before.is_told
-    true_since = _true_since(before, look, now)
-    if look.error:
+    true_since = _true_since(before, evaluation, now)
+    if evaluation.error:
         state = State.FAILING
     elif true_since is None:
         state = State.OK
@@ -101,26 +106,26 @@ def next_state(
     since = min(before.since, now) if before is not None and has_stayed else now
     event = None
     if state is State.FAILING and not has_stayed and not is_silenced:
-        event = Happening.FAILED
+        event = AlertEventKind.FAILED
     elif state is State.FIRING and not is_told and not is_silenced:
-        event, is_told = Happening.FIRED, True
+        event, is_told = AlertEventKind.FIRED, True
     elif state is State.OK and is_told:
-        event, is_told = Happening.RESOLVED, False
-    message = look.error or (_message(rule, look.value) if state is not State.OK else "")
-    after = AlertState(state, since, true_since, is_told, look.value, message)
+        event, is_told = AlertEventKind.RESOLVED, False
+    message = evaluation.error or (_message(rule, evaluation.value) if state is not State.OK else "")
+    after = AlertState(state, since, true_since, is_told, evaluation.value, message)
     if event is None:
         return after, None
-    told = message or (before.message if before is not None else "")
+    event_message = message or (before.message if before is not None else "")
     began_at = true_since or (before.true_since if before is not None else None) or now
-    return after, AlertEvent(now, rule.name, rule.level, event, look.value, told, began_at)
+    return after, AlertEvent(now, rule.name, rule.level, event, evaluation.value, event_message, began_at)
 
 
-def _true_since(before: AlertState | None, look: Look, now: float) -> float | None:
+def _true_since(before: AlertState | None, evaluation: Evaluation, now: float) -> float | None:
     """Return when the condition became true, capped at `now`. A fired alert keeps that time across errors."""
     known = None if before is None else before.true_since
-    if look.error:
+    if evaluation.error:
         return known if before is not None and before.is_told else None
-    if not look.is_true:
+    if not evaluation.is_true:
         return None
     return now if known is None else min(known, now)
 

@@ -21,15 +21,15 @@ from ...catalog.alert_rules import AlertRule, AlertRules
 from ...errors import Error
 from ...threads import start_thread
 from .board import AlertBoard
-from .builtin import BUILT_IN, OF_ALL, OF_CLUSTERS, OF_EACH_NODE
+from .builtin import BUILT_IN, CLUSTER_RULES, COMMON_RULES, PER_NODE_RULES
 from .notifications import Notifications
 from .snapshots import Snapshot
-from .states import VALUE, AlertEvent, Happening, State
+from .states import VALUE, AlertEvent, AlertEventKind, State
 
 if TYPE_CHECKING:
-    from .conditions import AskingSession, Conditions
+    from .conditions import AlertSession, Conditions
 
-LOOKS = 5
+EVALUATIONS_PER_DURATION = 5
 """A rule is evaluated this many times per FOR duration."""
 OFTEN_S, SELDOM_S = 1.0, 60.0
 _SHARE = 10
@@ -47,18 +47,19 @@ class AlertWatch:
     def __init__(
         self,
         rules: Callable[[], AlertRules],
-        open_session: Callable[[str], AskingSession] | None,
+        open_session: Callable[[str], AlertSession] | None,
         has_cluster: Callable[[], bool],
     ) -> None:
         self.board = AlertBoard()
         self.webhook_url: Callable[[], str] = lambda: rules().webhook
         """This returns the webhook URL. A cluster takes it from a cluster setting."""
-        self.notifications = Notifications(lambda: self.webhook_url(), self._note_undelivered)
+        self.notifications = Notifications(lambda: self.webhook_url(), self._record_undelivered)
         self.is_on_duty: Callable[[], bool] = lambda: True
-        """This returns whether this node evaluates the rules. In a cluster one node does, except for `OF_EACH_NODE`."""
+        """This returns whether this node evaluates the rules. In a cluster one node does, except for
+        `PER_NODE_RULES`."""
         self.share: Callable[[], None] = lambda: None
         """A cluster node sets this callback, which runs after possible board changes and before notifications."""
-        self.moot: Callable[[], Collection[str]] = lambda: ()
+        self.inactive_rules: Callable[[], Collection[str]] = lambda: ()
         """This returns the keys of built-in rules that are known to be false, and so are evaluated rarely."""
         self.often_s = OFTEN_S
         """This is the pause between rounds. Tests may shorten it."""
@@ -76,7 +77,7 @@ class AlertWatch:
 
     def rules(self) -> dict[str, AlertRule]:
         """Return the active rules by key."""
-        built_in = (*OF_CLUSTERS, *OF_ALL) if self._has_cluster() else OF_ALL
+        built_in = (*CLUSTER_RULES, *COMMON_RULES) if self._has_cluster() else COMMON_RULES
         return self._rules().in_force(built_in)
 
     def silenced_until(self, key: str) -> int | None:
@@ -103,7 +104,7 @@ class AlertWatch:
         """Send a test notification for a rule, and return (receiver, outcome) pairs."""
         now = time.time()
         message = f"this is a test: {rule.message.replace(VALUE, '…') or rule.condition}"
-        event = AlertEvent(now, rule.name, rule.level, Happening.TEST, None, message, now)
+        event = AlertEvent(now, rule.name, rule.level, AlertEventKind.TEST, None, message, now)
         self.board.record(event)
         self.share()
         return self.notifications.test(event)
@@ -124,22 +125,22 @@ class AlertWatch:
             return
         while not self._closing.wait(self.often_s):
             try:
-                self._look_round(conditions)
+                self._tick(conditions)
             except Exception:  # A transient error must not end monitoring.
                 log.exception("could not evaluate alert rules; will retry")
         conditions.close()
 
-    def _look_round(self, conditions: Conditions) -> None:
+    def _tick(self, conditions: Conditions) -> None:
         """Evaluate the rules that are due."""
         rules = self.rules()
         if is_on_duty := self.is_on_duty():
             for over in self.board.keep(rules.keys(), time.time()):
-                self._tell(over)
+                self._notify(over)
         self._due = {key: due for key, due in self._due.items() if key in rules}
         self._late &= rules.keys()
-        moot = self._moot()
+        moot = self._inactive_rules()
         for key, rule in rules.items():
-            if not (is_on_duty or key in OF_EACH_NODE):
+            if not (is_on_duty or key in PER_NODE_RULES):
                 continue
             known, due_s = self._due.get(key, (None, 0.0))
             began_s = time.monotonic()
@@ -148,29 +149,29 @@ class AlertWatch:
             if self._closing.is_set() or (known == rule and began_s < due_s):
                 continue
             is_second = key in self._late
-            look = conditions.look(rule, patiently=is_second)
+            evaluation = conditions.look(rule, patiently=is_second)
             if self._closing.is_set() or not self._is_for_me(key):
                 return  # The evaluation may have been canceled, or another node has taken over.
             self._late.discard(key)
-            if look.was_cut_short and not is_second and not self._is_in(key, State.FAILING):
+            if evaluation.was_cut_short and not is_second and not self._is_in(key, State.FAILING):
                 self._late.add(key)
                 continue
             took_s = time.monotonic() - began_s
             self._due[key] = (rule, began_s + max(self._period_s(rule), took_s * _SHARE))
             is_silenced = self.silenced_until(key) is not None
-            event = self.board.note(rule, look, time.time(), is_silenced=is_silenced)
+            event = self.board.note(rule, evaluation, time.time(), is_silenced=is_silenced)
             if event is not None:
-                self._tell(event)
+                self._notify(event)
         self._share()
 
-    def _moot(self) -> Collection[str]:
+    def _inactive_rules(self) -> Collection[str]:
         try:
-            return self.moot()
+            return self.inactive_rules()
         except (Error, OSError):
             return ()  # The affected rules will fail and report the error.
 
     def _is_for_me(self, key: str) -> bool:
-        return key in OF_EACH_NODE or self.is_on_duty()
+        return key in PER_NODE_RULES or self.is_on_duty()
 
     def _share(self) -> None:
         if self.is_on_duty():
@@ -180,14 +181,14 @@ class AlertWatch:
         state = self.board.state(key)
         return state is not None and state.state is wanted
 
-    def _note_undelivered(self, event: AlertEvent, why: str) -> None:
+    def _record_undelivered(self, event: AlertEvent, why: str) -> None:
         log.warning("alert %s: %s", event.name, why)
-        noted = replace(event, at=time.time(), event=Happening.UNDELIVERED, message=why)
-        self.board.record(noted)
+        recorded = replace(event, at=time.time(), event=AlertEventKind.UNDELIVERED, message=why)
+        self.board.record(recorded)
 
-    def _tell(self, event: AlertEvent) -> None:
+    def _notify(self, event: AlertEvent) -> None:
         self._share()
         self.notifications.tell(event)
 
     def _period_s(self, rule: AlertRule) -> float:
-        return min(max(rule.for_ms / 1000 / LOOKS, self.often_s), SELDOM_S)
+        return min(max(rule.for_ms / 1000 / EVALUATIONS_PER_DURATION, self.often_s), SELDOM_S)

@@ -23,9 +23,9 @@ from urllib.request import HTTPRedirectHandler, Request, build_opener
 
 from ...errors import Error
 from ...threads import start_thread
-from .builtin import OF_EACH_NODE
+from .builtin import PER_NODE_RULES
 from .outbox import Outbox
-from .states import AlertEvent, Happening
+from .states import AlertEvent, AlertEventKind
 
 TIMEOUT_S, TEST_TIMEOUT_S = 10.0, 3.0
 _LAST_S = 1.0
@@ -46,7 +46,7 @@ class Origin:
     node: str = ""
 
 
-class _StaysThere(HTTPRedirectHandler):
+class _NoRedirects(HTTPRedirectHandler):
     """This handler treats redirects as failures, because a redirected POST becomes a GET without the payload."""
 
     def redirect_request(self, *_: Any, **__: Any) -> None:
@@ -104,7 +104,7 @@ class Webhook:
                     self._outbox.taken((event,))
                 is_first = failure != "" and self._outbox.refused(time.time())
             if is_first:
-                self._undelivered(event, f"could not deliver to {place_of(url)}, will retry: {failure}")
+                self._undelivered(event, f"could not deliver to {redacted_url(url)}, will retry: {failure}")
 
     def _next(self) -> AlertEvent | None:
         """Wait for the next event to send, or return None at shutdown."""
@@ -129,7 +129,7 @@ def post(
     body = json.dumps(payload(events, origin)).encode()
     try:
         request = _request(url, body)
-        with build_opener(_StaysThere).open(request, timeout=timeout_s):
+        with build_opener(_NoRedirects).open(request, timeout=timeout_s):
             return ""
     except HTTPError as error:
         with error:
@@ -152,7 +152,7 @@ def _request(url: str, body: bytes) -> Request:
 def test(url: str, event: AlertEvent, origin: Origin = Origin()) -> str:  # noqa: PT028
     """Fire and resolve a test alert under a distinct name. Return the reason for a failure, if any."""
     fired = replace(event, name=f"{event.name} (test)")
-    over = replace(fired, event=Happening.RESOLVED)
+    over = replace(fired, event=AlertEventKind.RESOLVED)
     return post(url, [fired], TEST_TIMEOUT_S, origin) or post(url, [over], TEST_TIMEOUT_S, origin)
 
 
@@ -182,12 +182,12 @@ def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
 
 
 def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
-    is_over = event.event is Happening.RESOLVED
+    is_over = event.event is AlertEventKind.RESOLVED
     labels = {"alertname": event.name, "severity": event.level.value, "job": "duckraft"}
     if origin.cluster:
         labels["cluster"] = origin.cluster
     # Cluster-wide alerts have no node label, because the next primary must be able to resolve them.
-    is_of_node = origin.node != "" and event.name.lower() in OF_EACH_NODE
+    is_of_node = origin.node != "" and event.name.lower() in PER_NODE_RULES
     if is_of_node:
         labels["instance"] = origin.node
     annotations = {"summary": event.message, "event": event.event.value}
@@ -195,18 +195,18 @@ def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
         "status": "resolved" if is_over else "firing",
         "labels": labels,
         "annotations": annotations if event.value is None else annotations | {"value": event.value},
-        "startsAt": _moment(event.began_at),
-        "endsAt": _moment(event.at) if is_over else _NOT_YET,
+        "startsAt": _iso_timestamp(event.began_at),
+        "endsAt": _iso_timestamp(event.at) if is_over else _NOT_YET,
         "generatorURL": "",
         "fingerprint": event.name.lower() + (f"@{origin.node}" if is_of_node else ""),
     }
 
 
-def _moment(seconds: float) -> str:
+def _iso_timestamp(seconds: float) -> str:
     return datetime.fromtimestamp(seconds, UTC).isoformat().replace("+00:00", "Z")
 
 
-def place_of(url: str) -> str:
+def redacted_url(url: str) -> str:
     """Return only a URL's scheme, host and port, because the rest may contain secrets."""
     parts = urlsplit(url)
     return f"{parts.scheme}://{parts.netloc.rpartition('@')[2]}"

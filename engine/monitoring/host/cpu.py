@@ -48,7 +48,7 @@ def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
                 yield str(group), (used_s, quota / period)
 
 
-class ProcessorRoom:
+class CpuHeadroom:
     """This tracks spare CPU capacity and is thread-safe."""
 
     def __init__(

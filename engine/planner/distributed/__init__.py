@@ -8,7 +8,7 @@ settings.
   subqueries and drop unused columns.
 - `distribution.py` gives each operator a placement (partitioned, replicated or at one location), and adds an exchange
   where its input is elsewhere. `joins.py` chooses the join order and the side that moves. `aggregates.py` and
-  `eager.py` aggregate before rows move.
+  `eager_aggregation.py` aggregate before rows move.
 - `fragments.py` cuts the plan at its exchanges, and `writer.py` writes each fragment as SQL, which a group runs without
   planning it again.
 

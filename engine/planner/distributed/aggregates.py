@@ -12,7 +12,7 @@ from ...lazy import dataclass
 from ..mergeable import BY_VALUE, HOLISTIC, IDEMPOTENT, MEANS, ORDERLESS, average, has_count, restored_state
 from .expressions import NOT_DISTINCT, Column, Expr, Trait, cast, compare, is_key, over_nulls, term
 from .operators import Aggregate, Call, Extend, Node
-from .placement import Placed, Placement, Planning, Scheme
+from .placement import Placed, Placement, PlanningContext, Scheme
 
 _SLIGHTLY_MORE = 1.25
 """Skipping the partial aggregate may move this many times the bytes."""
@@ -41,7 +41,7 @@ class Phases:
         return Aggregate(Extend(child, values), all_keys, self.partial, is_partial=True)
 
 
-def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_final: bool) -> Placed:
+def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *, is_final: bool) -> Placed:
     """Place an aggregate over its placed input. `is_final` means that no join follows."""
     if child.placement.keeps_together(node.common_keys):
         return _local(node, child)
@@ -70,7 +70,7 @@ def place_aggregate(planning: Planning, node: Aggregate, child: Placed, *, is_fi
 
 
 def _gains_nothing(
-    planning: Planning, node: Aggregate, child: Placed, partial: Placed, *, is_final: bool
+    planning: PlanningContext, node: Aggregate, child: Placed, partial: Placed, *, is_final: bool
 ) -> bool:
     """Return whether partial aggregation would build a large hash table and barely reduce the transfer."""
     if node.sets or not any(map(is_key, node.keys)) or node.traits:
@@ -91,7 +91,7 @@ def _local(node: Aggregate, child: Placed) -> Placed:
 
 
 def _distinct_key(
-    planning: Planning, node: Aggregate, phases: Phases, partial: Placed, *, is_final: bool
+    planning: PlanningContext, node: Aggregate, phases: Phases, partial: Placed, *, is_final: bool
 ) -> Column | None:
     """Return the shared argument of all DISTINCT calls if it is a better shuffle key than the grouping keys."""
     calls = [call for call in phases.final.values() if call.is_distinct]
@@ -107,7 +107,7 @@ def _distinct_key(
 
 
 def by_distinct_argument(
-    planning: Planning, node: Aggregate, child: Placed
+    planning: PlanningContext, node: Aggregate, child: Placed
 ) -> tuple[list[Placed], list[Expr]] | None:
     """Split a large aggregate into one per DISTINCT argument; return them with their join conditions, or None.
 
@@ -144,7 +144,7 @@ def _is_additive(call: Call) -> bool:
     return call.name in ("count", "sum") and not call.order and not call.suffix
 
 
-def split(planning: Planning, node: Aggregate, placement: Placement | None) -> Phases | None:
+def split(planning: PlanningContext, node: Aggregate, placement: Placement | None) -> Phases | None:
     """Split an aggregate into two phases, or return None if a call needs all rows. `placement` is its input's."""
     phases, distinct = Phases(), list(filter(_needs_distinct_values, node.calls.values()))
     # All or none: grouping by the argument of one call would put a value of another into several partial results.
@@ -164,7 +164,7 @@ def split(planning: Planning, node: Aggregate, placement: Placement | None) -> P
     return phases
 
 
-def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bool:
+def _defer(planning: PlanningContext, column: Column, call: Call, phases: Phases) -> bool:
     """Try to defer a DISTINCT call to the second phase, with the first phase deduplicating its arguments."""
     if call.order or call.expression.traits & ~Trait.FALLIBLE:
         return False
@@ -185,15 +185,15 @@ def _defer(planning: Planning, column: Column, call: Call, phases: Phases) -> bo
     return True
 
 
-def _typed(planning: Planning, value: Expr) -> Column:
+def _typed(planning: PlanningContext, value: Expr) -> Column:
     return planning.columns.new("value", _type_of(planning, value), value.collation)
 
 
-def _type_of(planning: Planning, value: Expr) -> str:
+def _type_of(planning: PlanningContext, value: Expr) -> str:
     return value.type or planning.environment.types(over_nulls(value))[0]
 
 
-def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
+def _merge(planning: PlanningContext, node: Aggregate, column: Column, call: Call, phases: Phases) -> bool:
     """Add a call's two phases to `phases`, or return False if it cannot be split."""
     name, new = call.name, planning.columns.new
     if call.suffix or name in HOLISTIC or has_count(name, len(call.arguments)):
@@ -239,7 +239,7 @@ def _merge(planning: Planning, node: Aggregate, column: Column, call: Call, phas
     return True
 
 
-def _average(planning: Planning, node: Aggregate, call: Call, column: Column) -> str | None:
+def _average(planning: PlanningContext, node: Aggregate, call: Call, column: Column) -> str | None:
     """Return a template for an average from its sum and count; None for other calls or types that need a state."""
     if call.name not in MEANS or column.type != "DOUBLE":
         return None

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from ..plan import MoveKind
 from .aggregates import by_distinct_argument, place_aggregate
-from .eager import eager_of
+from .eager_aggregation import eager_of
 from .environment import Environment, Statistics
 from .expressions import Column, Columns, Expr, Trait, arguments_of, op_of, sql_of, substitute, term
 from .joins import join_members, place_inner_joins, place_join
@@ -36,7 +36,7 @@ from .operators import (
     UnsupportedError,
     Window,
 )
-from .placement import COORDINATOR, Kind, Placed, Placement, Planning, Scheme, at_own_place, exchange
+from .placement import COORDINATOR, Kind, Placed, Placement, PlanningContext, Scheme, at_own_place, exchange
 from .routing import route
 
 _INTEGER_CONSTANT = re.compile(r"(?:CAST\()*\d+(?: AS \w+\))*")
@@ -50,7 +50,7 @@ class Distribution:
         self, query: Query, environment: Environment, statistics: Statistics, columns: Columns
     ) -> None:
         self._query = query
-        self.planning = Planning(environment, statistics, columns, dict(query.ctes), self._place)
+        self.planning = PlanningContext(environment, statistics, columns, dict(query.ctes), self._place)
 
     def distributed(self) -> Query:
         """Return the query with exchanges added and its root at the coordinator. Raises UnsupportedError."""

@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from ...lazy import dataclass
 from ..plan import MoveKind
-from .eager import Eager
+from .eager_aggregation import EagerAggregation
 from .expressions import (
     EQUAL,
     NOT_DISTINCT,
@@ -45,7 +45,7 @@ from .operators import (
     UnsupportedError,
     filtered,
 )
-from .placement import EXCHANGE_BYTES, LARGE_BYTES, Kind, Placed, Placement, Planning, Scheme
+from .placement import EXCHANGE_BYTES, LARGE_BYTES, Kind, Placed, Placement, PlanningContext, Scheme
 from .pruning import in_order
 from .pushdown import transparent_columns
 
@@ -79,7 +79,7 @@ class _Rank(NamedTuple):
     cost: float
 
 
-def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Placed:
+def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column]) -> Placed:
     """Place a join of any kind. An inner join is placed together with its adjacent inner joins."""
     if is_inner_join(join):
         return place_inner_joins(planning, join, wanted)
@@ -91,11 +91,11 @@ def place_join(planning: Planning, join: Join, wanted: frozenset[Column]) -> Pla
         )
     may_sink = join.kind is JoinKind.SEMI and not join.is_sunk and left.exchanges
     if may_sink and planning.estimator.matching_share(join) < _SELECTIVE:
-        return planning.place(_sunk(replace(join, is_sunk=True)), wanted)
+        return planning.place(_push_down_semi_join(replace(join, is_sunk=True)), wanted)
     return _fenced(planning, _with_reduction(planning, join, left, right, wanted))
 
 
-def _fenced(planning: Planning, placed: Placed) -> Placed:
+def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
     """Keep a semi or anti join with a large table above the joins that leave it few rows.
 
     DuckDB would assume that it is selective and run it first, with a hash table of the whole table.
@@ -112,7 +112,7 @@ def _fenced(planning: Planning, placed: Placed) -> Placed:
 
 
 def place_inner_joins(
-    planning: Planning, join: Join, wanted: frozenset[Column], eager: Eager | None = None
+    planning: PlanningContext, join: Join, wanted: frozenset[Column], eager: EagerAggregation | None = None
 ) -> Placed:
     """Place a tree of inner joins. `eager` is an aggregate above it, whose first phase may be pushed into it."""
     graph = flatten(join)
@@ -128,11 +128,11 @@ def place_inner_joins(
 
 
 def join_members(
-    planning: Planning,
+    planning: PlanningContext,
     members: list[Placed],
     conditions: Sequence[Expr],
     wanted: frozenset[Column],
-    eager: Eager | None = None,
+    eager: EagerAggregation | None = None,
 ) -> Placed:
     """Place the inner join of already placed inputs."""
     joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
@@ -142,7 +142,9 @@ def join_members(
     return joined
 
 
-def _has_many_to_many(planning: Planning, members: Sequence[Placed], conditions: Sequence[Expr]) -> bool:
+def _has_many_to_many(
+    planning: PlanningContext, members: Sequence[Placed], conditions: Sequence[Expr]
+) -> bool:
     """Return whether two inputs are equated, even transitively, on columns that are unique in neither.
 
     Without statistics DuckDB assumes that every key is unique, and may start with such a join. TPC-H query 5 then pairs
@@ -190,11 +192,11 @@ def _colocated(members: list[Placed], conditions: Sequence[Expr]) -> Placed | No
 
 
 def _ordered(
-    planning: Planning,
+    planning: PlanningContext,
     members: list[Placed],
     conditions: Sequence[Expr],
     wanted: frozenset[Column],
-    eager: Eager | None,
+    eager: EagerAggregation | None,
 ) -> Placed:
     """Join all inputs greedily, the cheapest pair first."""
     ranks: dict[tuple[Placed, Placed], _Rank] = {}
@@ -226,12 +228,12 @@ def _ordered(
 
 
 def _aligned(
-    planning: Planning,
+    planning: PlanningContext,
     join: Join,
     left: Placed,
     right: Placed,
     wanted: frozenset[Column],
-    eager: Eager,
+    eager: EagerAggregation,
     best: Placed,
 ) -> Placed:
     """Partition the last join that moves rows by the GROUP BY keys, if that saves a larger shuffle afterwards."""
@@ -252,7 +254,9 @@ def _aligned(
     return other if planning.cost(other.exchanges) < planning.cost(best.exchanges) + spared else best
 
 
-def _rank(planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]) -> _Rank:
+def _rank(
+    planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+) -> _Rank:
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
     larger = max(left, right, key=lambda one: estimator.rows(one.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
@@ -266,7 +270,7 @@ def _rank(planning: Planning, join: Join, left: Placed, right: Placed, wanted: f
 
 
 def _with_reduction(
-    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+    planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> Placed:
     """Return the cheapest join, with a semi-join reduction of its right input if that pays off."""
     plain = _cheapest(planning, join, left, right, wanted)
@@ -284,7 +288,9 @@ def _with_reduction(
     source = Reference(name, {copy: column for column, copy in copies.items()})
     conditions = tuple(compare(key.right, key.op, substitute(key.left, copies)) for key in keys)
     needed = join.needs(wanted)
-    semi = _sunk(Join(JoinKind.SEMI, right.logical, source, conditions, is_reduction=True, is_sunk=True))
+    semi = _push_down_semi_join(
+        Join(JoinKind.SEMI, right.logical, source, conditions, is_reduction=True, is_sunk=True)
+    )
     reduced = planning.place(semi, needed & semi.columns)
     shared = planning.read(Reference(name, {one: one for one in in_order(needed & left.node.columns)}))
     option = _cheapest(planning, join, shared, reduced, wanted)
@@ -296,13 +302,13 @@ def _mirrored(join: Join, left: Placed, right: Placed) -> Join:
     return Join(JoinKind.SEMI, right.node, left.node, join.conditions)
 
 
-def _sunk(semi: Join) -> Node:
+def _push_down_semi_join(semi: Join) -> Node:
     """Push a semi join down its left input, as far as a filter on the same columns could go."""
     node, used = semi.left, columns_of(semi.conditions) - semi.right.columns
 
     def into(below: Node, values: dict[Column, Expr] | None = None) -> Node:
         conditions = tuple(substitute(one, values or {}) for one in semi.conditions)
-        return _sunk(replace(semi, left=below, conditions=conditions))
+        return _push_down_semi_join(replace(semi, left=below, conditions=conditions))
 
     if semi.traits or node.traits & Trait.VOLATILE:
         return semi
@@ -325,7 +331,7 @@ def _sunk(semi: Join) -> Node:
 
 
 def _cheapest(
-    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+    planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> _Option:
     if not (options := _options(planning, join, left, right, wanted)):
         raise UnsupportedError("the inputs of a join cannot be brought to one place")
@@ -333,7 +339,7 @@ def _cheapest(
 
 
 def _options(
-    planning: Planning, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
+    planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> list[_Option]:
     if (joined := _in_place(join, left, right)) is not None:
         return [_Option(joined, 0.0)]
@@ -345,7 +351,7 @@ def _options(
 
 
 def _added_cost(
-    planning: Planning, before: Sequence[Placed], after: Sequence[Placed], joined: Placed
+    planning: PlanningContext, before: Sequence[Placed], after: Sequence[Placed], joined: Placed
 ) -> float:
     cost = 0.0
     for old, new in zip(before, after, strict=True):
@@ -358,12 +364,12 @@ def _added_cost(
 
 
 def _movements(
-    planning: Planning, join: Join, left: Placed, right: Placed, needed: frozenset[Column]
+    planning: PlanningContext, join: Join, left: Placed, right: Placed, needed: frozenset[Column]
 ) -> Iterator[tuple[Placed, Placed]]:
     """Yield a join's inputs after each broadcast, shuffle or gather that may co-locate matching rows."""
     keys = [key for key in join.keys if is_key(key.left) and is_key(key.right)]
     flipped = [JoinKey(key.right, key.op, key.left) for key in keys]
-    sent = _distinct(planning, right, needed) if join.kind.only_tests else right
+    sent = _distinct(planning, right, needed) if join.kind.is_existence_test else right
     smaller, partitioned = (
         "it is the smaller input of a join",
         "the other input is partitioned by the join key",
@@ -373,11 +379,11 @@ def _movements(
             yield left, planning.broadcast(sent, needed, "they filter rows before those move", MoveKind.KEYS)
         else:
             yield left, planning.broadcast(sent, needed, smaller)
-        if (found := _partners(left.placement, keys)) is not None:
+        if (found := _matching_partitioning(left.placement, keys)) is not None:
             yield left, planning.shuffle(sent, *found, needed, partitioned)
     if left.can_move:
         yield planning.broadcast(left, needed, smaller), right
-        if (found := _partners(right.placement, flipped)) is not None:
+        if (found := _matching_partitioning(right.placement, flipped)) is not None:
             yield planning.shuffle(left, *found, needed, partitioned), right
     if left.can_move and right.can_move:
         if keys:
@@ -390,7 +396,7 @@ def _movements(
         yield planning.gather(left, needed, reason), planning.gather(sent, needed, reason)
 
 
-def _distinct(planning: Planning, placed: Placed, needed: frozenset[Column]) -> Placed:
+def _distinct(planning: PlanningContext, placed: Placed, needed: frozenset[Column]) -> Placed:
     """Deduplicate the right input of a semi, anti or mark join if it has many duplicates."""
     keys = in_order(needed & placed.node.columns)
     if not keys or any(key.collation for key in keys) or placed.placement.kind is Kind.REPLICATED:
@@ -400,7 +406,7 @@ def _distinct(planning: Planning, placed: Placed, needed: frozenset[Column]) -> 
     return Placed(node, placed.placement) if is_fewer else placed
 
 
-def _partners(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, list[Expr]] | None:
+def _matching_partitioning(placement: Placement, keys: Sequence[JoinKey]) -> tuple[Scheme, list[Expr]] | None:
     """Return the left input's partitioning scheme and the matching right keys, or None unless all are joined."""
     if (scheme := placement.scheme) is None:
         return None

@@ -170,7 +170,7 @@ class Filter(Unary):
 
 
 @dataclass(frozen=True, eq=False)
-class Computing(Unary):
+class Compute(Unary):
     """This is the base of operators that add one column for each of their `values`."""
 
     values: Mapping[Column, Expr]
@@ -184,16 +184,16 @@ class Computing(Unary):
         return self.values
 
 
-class Extend(Computing):
+class Extend(Compute):
     """An `Extend` adds scalar columns. Without any, it marks a subquery boundary."""
 
 
-class Unnest(Computing):
+class Unnest(Compute):
     """An `Unnest` evaluates `unnest` calls, which multiply the rows."""
 
 
 @dataclass(frozen=True, eq=False)
-class Window(Computing):
+class Window(Compute):
     """A `Window` evaluates window functions that share one PARTITION BY."""
 
     partition: tuple[Expr, ...]
@@ -353,7 +353,7 @@ class JoinKind(StrEnum):
         return self not in (JoinKind.FULL, JoinKind.POSITIONAL)
 
     @property
-    def only_tests(self) -> bool:
+    def is_existence_test(self) -> bool:
         """Return whether the join only tests for the existence of a match."""
         return self in (JoinKind.SEMI, JoinKind.ANTI, JoinKind.MARK)
 
@@ -398,7 +398,7 @@ class Join(Node):
 
     @cached_property
     def columns(self) -> frozenset[Column]:
-        if self.kind.only_tests:
+        if self.kind.is_existence_test:
             return self.left.columns | (frozenset() if self.mark is None else self.mark.columns)
         return self.left.columns | self.right.columns
 

@@ -170,7 +170,7 @@ class Placed:
 
 
 @dataclass(slots=True)
-class Planning:
+class PlanningContext:
     """This holds the shared state for planning one query.
 
     `place` places an operator for the wanted columns. `ctes` has all CTEs, for estimation, and `shared` the placed ones

@@ -295,5 +295,5 @@ def _is_unique(node: Node, keys: set[Expr]) -> bool:
             named = {name for column, name in node.names.items() if column in keys}
             return bool(node.table.primary_key) and named >= set(node.table.primary_key)
         case Join() if node.kind.is_left_driven:
-            return _is_unique(node.left, keys) and (node.kind.only_tests or _has_one_match(node))
+            return _is_unique(node.left, keys) and (node.kind.is_existence_test or _has_one_match(node))
     return False

@@ -282,12 +282,12 @@ class _Reader:
         word = next(tokens.find((at, end), ("JOIN",)), None)
         if word is None:
             raise tokens.unexpected(at)
-        behind = tokens.behind(word + 2) if tokens[word + 1] == "BY" else word + 1
-        words = tokens.text((at, behind)).replace("BY(", "BY (").replace("CROSS", "INNER")
+        right_start = tokens.behind(word + 2) if tokens[word + 1] == "BY" else word + 1
+        words = tokens.text((at, right_start)).replace("BY(", "BY (").replace("CROSS", "INNER")
         # Right and full ASOF joins are left to the fallback: DuckDB is no reliable oracle for them (docs/limits.md).
         if words not in {*JoinKind, "RIGHT JOIN"}:
             raise tokens.unexpected(at)
-        right, at = self._relation(behind)
+        right, at = self._relation(right_start)
         conditions: tuple[Expr, ...] = ()
         if tokens[at] == "ON":
             found = operands("AND", self._expressions.read(tokens.inside(at + 1)))

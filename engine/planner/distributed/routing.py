@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from ...sharding import CANNOT_TELL, Interval, OneOf, Predicate, coerce
+from ...sharding import UNDECIDED, Interval, OneOf, Predicate, coerce
 from ...sharding.strategy import KeyColumn
 from ...types import quote_identifier
 from ..plan import TableRoute
@@ -57,8 +57,8 @@ def _predicate(condition: Expr, column: Expr, key: KeyColumn, environment: Envir
     if uncast(subject) is not column or any(one.columns for one in constants):
         return None
     given = environment.values([sql_of(one, str) for one in constants])
-    values = [CANNOT_TELL] if given is None else [coerce(value, key.type) for value in given]
-    if any(value is CANNOT_TELL or value is None for value in values):
+    values = [UNDECIDED] if given is None else [coerce(value, key.type) for value in given]
+    if any(value is UNDECIDED or value is None for value in values):
         return None
     if op in (EQUAL, "IN"):
         return OneOf(tuple(values))

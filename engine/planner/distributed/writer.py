@@ -16,7 +16,7 @@ from .expressions import Column, Expr, Trait, sql_of
 from .operators import (
     Aggregate,
     Clause,
-    Computing,
+    Compute,
     Distinct,
     Exchange,
     Extend,
@@ -162,7 +162,7 @@ class Writer:
                 select.conditions += select.sql(node.conditions)
                 if node.traits:  # The filter must not be merged with the joins above it.
                     select.stage = _Stage.COMPLETE
-            case Computing():
+            case Compute():
                 select.values |= zip(node.values, select.sql(node.values.values()), strict=True)
                 if not _only_renames(node):
                     select.stage = _Stage.COMPUTED
@@ -189,7 +189,7 @@ class Writer:
                 select.tail, select.stage = f" {node.text}", _Stage.COMPLETE
         if isinstance(node, Unnest):  # UNNEST multiplies the rows even if its values are unused.
             return self._nested(select, needed.union(node.values))
-        if isinstance(node, Computing | Aggregate) and node.traits & Trait.VOLATILE:
+        if isinstance(node, Compute | Aggregate) and node.traits & Trait.VOLATILE:
             # Each copy of a volatile expression would give a different value.
             return self._nested(select, needed)
         return select
@@ -233,13 +233,13 @@ class Writer:
         return self._positional(f"({text})", node.outputs)
 
 
-def _only_renames(node: Computing) -> bool:
+def _only_renames(node: Compute) -> bool:
     return isinstance(node, Extend) and all(isinstance(value, Column) for value in node.values.values())
 
 
 def _latest_input(node: Unary) -> _Stage:
     """Return the latest stage at which an operator can still share its input's SELECT."""
-    if isinstance(node, Clause) or (isinstance(node, Computing) and _only_renames(node)):
+    if isinstance(node, Clause) or (isinstance(node, Compute) and _only_renames(node)):
         return _Stage.COMPLETE
     if isinstance(node, Limit):
         return _Stage.SORTED

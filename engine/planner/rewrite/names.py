@@ -10,11 +10,11 @@ from collections.abc import Sequence
 
 from sqlglot import exp
 
-from ..analysis import INTEGERS, REF, Analysis, TableRef, is_sorted_behind, receivers, resolve
+from ..analysis import INTEGERS, REF, Analysis, TableRef, has_outer_order_by, receivers, resolve
 from ..binder import Binder
 from ..block import function_name
 from ..conditions import has_column
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
 
 _RELATIONAL = (exp.Subquery, exp.From, exp.Join, exp.CTE, exp.With, exp.Select, exp.SetOperation)
 _PLAIN_TABLE = frozenset({"this", "db", "alias"})
@@ -79,7 +79,7 @@ def hides_names(root: exp.Expr) -> bool:
     sqlglot does not know that `x` in `x.f()` is a column. An ORDER BY after a closing parenthesis belongs to the SELECT
     inside. An unaliased subquery column is named after its text, and an outer query can see that name.
     """
-    if any(receivers(root)) or any(is_sorted_behind(select) for select in root.find_all(exp.Select)):
+    if any(receivers(root)) or any(has_outer_order_by(select) for select in root.find_all(exp.Select)):
         return True
     return any(
         not isinstance(item, exp.Alias) and item.find(exp.Query) is not None

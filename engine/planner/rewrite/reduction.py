@@ -18,7 +18,7 @@ from sqlglot import exp
 from ...lazy import dataclass
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
 from .join import Join, join_of, joins_two_tables
 from .names import owner
 
@@ -62,7 +62,7 @@ def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binde
         for ref in join.refs
         if not ref.table.is_reference
     }
-    if not any(_leaves_unknown_part(conditions) for conditions in own.values()):
+    if not any(_has_unknown_selectivity(conditions) for conditions in own.values()):
         return None
     rows = {ref: binder.estimated_rows(f"FROM {ref.node.sql(dialect=DIALECT)}") or 0 for ref in own}
     large = max(own, key=lambda ref: rows[ref])
@@ -78,13 +78,13 @@ def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binde
     if not any(not own[ref] and rows[ref] * _TIMES_SMALLER_AT_MOST >= rows[large] for ref, _ in partners):
         return None
     for ref, condition in partners:
-        if _leaves_unknown_part(own[ref]) and rows[ref] * _TIMES_SMALLER <= rows[large]:
+        if _has_unknown_selectivity(own[ref]) and rows[ref] * _TIMES_SMALLER <= rows[large]:
             columns = {owner(analysis, select, column): column for column in condition.find_all(exp.Column)}
             return _Reduction(columns[large], ref, columns[ref], own[ref])
     return None
 
 
-def _leaves_unknown_part(conditions: list[exp.Expr]) -> bool:
+def _has_unknown_selectivity(conditions: list[exp.Expr]) -> bool:
     """Return whether there are filters and DuckDB can estimate the selectivity of none of them."""
     return bool(conditions) and not any(isinstance(condition, _ESTIMABLE) for condition in conditions)
 

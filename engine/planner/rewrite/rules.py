@@ -19,17 +19,17 @@ from ...catalog.model import Catalog
 from ...lazy import dataclass
 from ..analysis import Analysis, analyse
 from ..binder import Binder
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
 from ..statistics import Statistics
-from .eager import aggregate_before_joins
-from .equal import share_subqueries
-from .flattening import aggregate_without_subquery
+from .common_joins import share_joins
+from .common_subqueries import share_subqueries
+from .eager_aggregation import aggregate_before_joins
 from .names import hides_names, is_repeatable
 from .reduction import reduce_largest
 from .self_join import self_joins_as_groups
 from .semijoin import exists_as_joins
-from .sharing import share_joins
 from .star_parts import aggregate_facts_first
+from .subquery_pullup import aggregate_without_subquery
 from .totals import fuse_totals
 from .window import correlated_as_windows
 

@@ -16,8 +16,8 @@ from sqlglot import exp
 from ..aggregate import is_aggregate
 from ..analysis import REF, Analysis, type_of
 from ..binder import Binder
+from .eager_select import select_of
 from .join import Join, join_of
-from .merging import select_of
 from .names import is_exact, is_plain_source, owner, set_args, sources_of
 
 _PLAIN = frozenset({"expressions", "from_", "joins", "where", "distinct"})
@@ -84,7 +84,7 @@ def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str
 
 def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[exp.Expr] | None:
     """Return the result columns of a SELECT that may be read, or None if duplicate rows may matter."""
-    if _is_looked_into(select):
+    if _is_membership_subquery(select):
         return list(select.expressions)
     cte = select.parent
     if (
@@ -110,7 +110,7 @@ def _items_read(analysis: Analysis, select: exp.Select, binder: Binder) -> list[
 def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
     """Return the names that may refer to a table's columns, or None if whole rows or duplicates may matter."""
     reader = table.parent_select
-    if reader is None or not _is_looked_into(reader) or not _only_joins(reader, binder):
+    if reader is None or not _is_membership_subquery(reader) or not _only_joins(reader, binder):
         return None
     if not any(table is source for source in sources_of(reader)) or table.alias_column_names:
         return None
@@ -122,7 +122,7 @@ def _names_read(table: exp.Table, binder: Binder) -> set[str] | None:
     return {part.name.lower() for column in columns for part in column.parts}
 
 
-def _is_looked_into(select: exp.Select) -> bool:
+def _is_membership_subquery(select: exp.Select) -> bool:
     """Return whether a SELECT is the subquery of an IN or an EXISTS."""
     around = select.parent
     is_among = isinstance(around, exp.Subquery) and around.arg_key == "query" and set_args(around) == {"this"}

@@ -19,10 +19,10 @@ from sqlglot import exp
 from ...lazy import dataclass
 from ..analysis import INTEGERS, Analysis, TableRef, type_of
 from ..binder import Binder
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
 from ..statistics import Statistics
+from .eager_select import select_of
 from .join import join_of, joins_two_tables
-from .merging import select_of
 from .names import owner
 
 MOST_COUNTED = 250_000
@@ -164,8 +164,10 @@ def _bounds(ref: TableRef, column: exp.Column, statistics: Statistics) -> tuple[
     name = column.name.lower()
     if type_of(ref, name) not in INTEGERS:
         return None
-    told = [shard.columns.get(name) for shard in statistics.bounds(ref.table, [name]) if shard is not None]
-    known = [bounds for bounds in told if bounds is not None and bounds.least is not None]
+    reported = [
+        shard.columns.get(name) for shard in statistics.bounds(ref.table, [name]) if shard is not None
+    ]
+    known = [bounds for bounds in reported if bounds is not None and bounds.least is not None]
     return (min(one.least for one in known), max(one.greatest for one in known)) if known else None
 
 

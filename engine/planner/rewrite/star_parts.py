@@ -18,17 +18,17 @@ from sqlglot import exp
 from ...types import Column
 from ..analysis import Analysis, TableRef, type_of
 from ..binder import Binder
-from ..mergeable import Kinds, TwoSteps, plain_call, telling_arguments, two_steps
-from ..parsing import DIALECT
+from ..mergeable import Kinds, TwoPhaseAggregate, plain_call, two_phase_aggregate, type_sensitive_arguments
+from ..sqlglot_parser import DIALECT
 from ..statistics import Statistics
-from .merging import select_of
+from .eager_select import select_of
 from .names import fresh_name, is_exact, is_relation
 from .star import Dimension, Keys, Star, all_rows, size_of, star_of
 from .star_uses import Aggregate, Uses, uses_of
 
 LEAST_ROWS = 100_000
 """If the join has fewer rows, the extra aggregation costs more than it can save."""
-ROWS_TO_A_GROUP = 6
+MIN_ROWS_PER_GROUP = 6
 """Pre-aggregation requires at least this many rows per group."""
 
 
@@ -96,15 +96,15 @@ def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, sta
     own = [column for column in keys[star.facts] if column.name.lower() not in foreign]
     by = {**keys, star.facts: own, **{dimension.ref: [dimension.key] for dimension in late}}
     size = size_of(star, by, binder, statistics)
-    return size is not None and size.rows >= max(LEAST_ROWS, ROWS_TO_A_GROUP * size.groups)
+    return size is not None and size.rows >= max(LEAST_ROWS, MIN_ROWS_PER_GROUP * size.groups)
 
 
-def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoSteps] | None:
+def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoPhaseAggregate] | None:
     """Split each aggregate into partial and merge steps. Return None if any needs an exported aggregate state."""
     if not uses.aggregates:
         return []
     calls = [aggregate.call for aggregate in uses.aggregates]
-    arguments = [telling_arguments(call) for call in calls]
+    arguments = [type_sensitive_arguments(call) for call in calls]
     written = [aggregate.node for aggregate in uses.aggregates]
     asked = [*written, *(exp.AnyValue(this=one.copy()) for given in arguments for one in given)]
     refs = [star.facts, *(dimension.ref for dimension in star.dimensions)]
@@ -113,7 +113,9 @@ def _steps(star: Star, uses: Uses, binder: Binder) -> list[TwoSteps] | None:
         return None
     kinds = iter([column.type for column in described[len(calls) :]])
     steps = [
-        two_steps(call, calls, uses.is_grouped, Kinds(result.type, tuple(next(kinds) for _ in given)))
+        two_phase_aggregate(
+            call, calls, uses.is_grouped, Kinds(result.type, tuple(next(kinds) for _ in given))
+        )
         for call, given, result in zip(calls, arguments, described, strict=False)
     ]
     return None if any(step.exported for step in steps) else steps
@@ -141,7 +143,7 @@ class _Parts:
         named = (ref, column.name.lower())
         return self._column(list(self._keys).index(named)) if named in self._keys else None
 
-    def read_instead(self, uses: Uses, steps: Sequence[TwoSteps]) -> None:
+    def read_instead(self, uses: Uses, steps: Sequence[TwoPhaseAggregate]) -> None:
         """Rewrite the SELECT to read the derived table's columns and merge its partial aggregates."""
         for column, ref in uses.columns:
             if (key := self.key(ref, column)) is not None:
@@ -162,7 +164,7 @@ class _Parts:
     def _column(self, number: int) -> exp.Column:
         return exp.column(f"{self._alias}_{number + 1}", table=self._alias)
 
-    def _merged(self, aggregate: Aggregate, step: TwoSteps) -> exp.Expr:
+    def _merged(self, aggregate: Aggregate, step: TwoPhaseAggregate) -> exp.Expr:
         given: list[exp.Expr] = []
         for part in step.parts:
             self._parts.append(part)

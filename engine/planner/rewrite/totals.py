@@ -17,9 +17,9 @@ from ...lazy import dataclass
 from ..aggregate import is_aggregate
 from ..analysis import Analysis, TableRef
 from ..binder import Binder
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
+from .eager_select import select_of
 from .join import are_inner, conditions_of, tables_of, touched
-from .merging import select_of
 from .names import add_common_tables, fresh_name, set_args, takes_common_tables
 
 _UNDERSTOOD = frozenset({"expressions", "from_", "joins", "where"})
@@ -120,7 +120,10 @@ def _fused(together: list[_Totals], name: str, binder: Binder) -> exp.Select | N
     If a subquery does not bind, return None and change nothing.
     """
     described = [binder.describe(totals.select.sql(dialect=DIALECT)) or () for totals in together]
-    if any(len(told) != len(one.select.expressions) for told, one in zip(described, together, strict=True)):
+    if any(
+        len(bound_columns) != len(one.select.expressions)
+        for bound_columns, one in zip(described, together, strict=True)
+    ):
         return None
     first, common = together[0], _common(together)
     own = [[one for text, (one, _) in totals.conditions.items() if text not in common] for totals in together]

@@ -22,9 +22,9 @@ from ..analysis import Analysis, TableRef
 from ..binder import Binder
 from ..block import SELECT_PARTS
 from ..conditions import has_column
-from ..parsing import DIALECT
+from ..sqlglot_parser import DIALECT
+from .eager_select import select_of
 from .join import OPAQUE, are_inner, conditions_of, joins_two_tables, tables_of, touched
-from .merging import select_of
 from .names import fresh_name, is_relation, owner, set_args
 
 _COMPARISONS = (exp.EQ, exp.NEQ, exp.LT, exp.LTE, exp.GT, exp.GTE)
@@ -52,8 +52,8 @@ def correlated_as_windows(analysis: Analysis, binder: Binder) -> bool:
     """Rewrite eligible correlated aggregates as windows, in place. Return whether anything changed."""
     changed = False
     for select in list(analysis.root.find_all(exp.Select)):
-        candidate = _candidate(analysis, select, binder) if _can_be_around(select) else None
-        written = None if candidate is None else _written_anew(analysis, select, candidate, binder)
+        candidate = _candidate(analysis, select, binder) if _is_eligible_outer_query(select) else None
+        written = None if candidate is None else _rewrite_with_window(analysis, select, candidate, binder)
         if written is not None:
             for name in SELECT_PARTS:
                 select.set(name, written.args.get(name))
@@ -61,7 +61,7 @@ def correlated_as_windows(analysis: Analysis, binder: Binder) -> bool:
     return changed
 
 
-def _can_be_around(select: exp.Select) -> bool:
+def _is_eligible_outer_query(select: exp.Select) -> bool:
     if (
         not is_relation(select)
         or set_args(select) - SELECT_PARTS
@@ -150,7 +150,7 @@ def _keys(
     needed: list[exp.Expr] = []
     keys: list[exp.Column] = []
     for condition in conditions_of(subquery):
-        around = _columns_around(analysis, select, subquery, condition, inside)
+        around = _outer_columns(analysis, select, subquery, condition, inside)
         if around is None:
             return None
         needed.append(_located(analysis, select, subquery, condition, moved))
@@ -168,7 +168,7 @@ def _keys(
     return keys if all(_is_among(one, needed) for one in there) else None
 
 
-def _columns_around(
+def _outer_columns(
     analysis: Analysis, select: exp.Select, subquery: exp.Select, condition: exp.Expr, inside: set[TableRef]
 ) -> list[exp.Column] | None:
     """Return the outer columns in a condition of the subquery, or None if any name is uncertain."""
@@ -218,7 +218,7 @@ def _is_among(condition: exp.Expr, others: list[exp.Expr]) -> bool:
     return any(other in (condition, turned) for other in others)
 
 
-def _written_anew(
+def _rewrite_with_window(
     analysis: Analysis, select: exp.Select, candidate: _Candidate, binder: Binder
 ) -> exp.Select | None:
     """Rewrite the SELECT over a derived table that computes the window. Return None if any name is uncertain."""

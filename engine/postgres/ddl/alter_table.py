@@ -17,7 +17,7 @@ from dataclasses import replace
 
 from ...access.roles import RELATION
 from ...errors import DataError, ProgrammingError
-from ...gateway.composed import Composed, composed_of, in_statement
+from ...gateway.composed import ComposedSql, composed_of, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.alter import Action, Alteration, parse_alter
@@ -28,29 +28,29 @@ from ...parser.lexer import Kind
 from ...parser.names import after_condition, folded, name_at
 from ...parser.reader import Reader
 from ...types import Column, Parameters, quote_identifier, quote_string
-from ..client import PostgresClient, home_of
-from ..column_bounds import Bound, bound_of, named
+from ..client import PostgresClient, engine_name_of
+from ..column_bounds import Bound, bound_of, translate_guard_error
 from ..dialect.additions.tables import table_named
 from ..statement import Statement, refuse_parameters
 from .identity_actions import IdentityAction, drop_unused, identity_action, own_sequence
-from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at
+from .serial_columns import Numbering, identity_at, make_sequence, serial_at, set_sequence_owner
 
 
 @dataclass(frozen=True, slots=True)
 class _Action:
     """An `_Action` is one action of an ALTER TABLE, as a `statement` that the engine understands.
 
-    `column` is the column that it adds (`adds`), drops (`drops`) or changes. `behind` lists actions that must wait for
+    `column` is the column that it adds (`adds`), drops (`drops`) or changes. `after` lists actions that must wait for
     the backfill, such as `SET NOT NULL`. `longest` is the column's new limit, if it has one. `numbering` describes a
     serial or identity column, and replaces `statement` unless `adds` is set. `of_identity` changes an identity column,
     and always replaces `statement`.
     """
 
-    statement: Composed
+    statement: ComposedSql
     column: str = ""
     adds: bool = False
     numbering: Numbering | None = None
-    behind: tuple[str, ...] = ()
+    after: tuple[str, ...] = ()
     longest: Bound | None = None
     of_identity: IdentityAction | None = None
     drops: bool = False
@@ -64,13 +64,13 @@ class AlterTable(Statement):
     def __init__(self, state: PostgresClient, name: tuple[str, ...], actions: list[_Action]) -> None:
         self._state = state
         self._name = name
-        self._table = ".".join(map(quote_identifier, home_of(state, name)))
+        self._table = ".".join(map(quote_identifier, engine_name_of(state, name)))
         self._actions = actions
 
     def run(self, parameters: Parameters = None) -> Result:
         """Apply the actions in order, in one transaction."""
         refuse_parameters(parameters)
-        with self._state.as_one():
+        with self._state.atomic():
             for action in self._actions:
                 self._run(action)
         return Result((), "ALTER TABLE")
@@ -100,12 +100,12 @@ class AlterTable(Statement):
         if default and action.adds:
             with self._seeing_all_rows():
                 self._state.run(f"UPDATE {self._table} SET {column} = {default}")
-        for behind in action.behind:
-            self._state.run(f"ALTER TABLE {self._table} {behind}")
+        for after in action.after:
+            self._state.run(f"ALTER TABLE {self._table} {after}")
         if default:
             self._state.run(f"ALTER TABLE {self._table} ALTER {column} SET DEFAULT {default}")
         if action.numbering is not None and table_named(self._state.session.context, self._name) is not None:
-            give_sequence(self._state, sequence, self._table, action.numbering.identity)
+            set_sequence_owner(self._state, sequence, self._table, action.numbering.identity)
         if action.drops and owned is not None:
             drop_unused(self._state, owned)
 
@@ -133,7 +133,7 @@ class AlterTable(Statement):
                     f"UPDATE {self._table} SET {column} = {bound.guarded(column)} WHERE {is_long}"
                 )
             except DataError as error:
-                raise named(error) from None
+                raise translate_guard_error(error) from None
 
 
 def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
@@ -156,24 +156,24 @@ def find_alter_table(state: PostgresClient, sql: str) -> Statement | None:
         begin, end = reader.lexemes[first].start, reader.lexemes[last - 1].end
         # Pad with blanks, so that error positions match the user's statement.
         text = sql[:head] + " " * (begin - head) + sql[begin:end]
-        if not _is_there(state, name, parse_alter(text)):
+        if not _adds_existing_column(state, name, parse_alter(text)):
             actions.append(_action(text, start))
     is_plain = len(spans) == len(actions) == 1 and len(actions[0].statement.pieces) == 1
-    if is_plain and not _is_ours(state, name, actions[0]):
+    if is_plain and not _needs_emulation(state, name, actions[0]):
         return None
     return AlterTable(state, name, actions)
 
 
-def _is_ours(state: PostgresClient, name: tuple[str, ...], action: _Action) -> bool:
+def _needs_emulation(state: PostgresClient, name: tuple[str, ...], action: _Action) -> bool:
     """Return whether an action needs more than the engine does for it."""
     if action.drops:
         return own_sequence(state, name, action.column) is not None
     return (action.numbering or action.longest or action.of_identity) is not None
 
 
-def _is_there(state: PostgresClient, name: tuple[str, ...], alteration: Alteration) -> bool:
+def _adds_existing_column(state: PostgresClient, name: tuple[str, ...], alteration: Alteration) -> bool:
     """Return whether an action is an ADD COLUMN IF NOT EXISTS for an existing column."""
-    table = state.session.context.gateway.find_listed(home_of(state, name))
+    table = state.session.context.gateway.find_listed(engine_name_of(state, name))
     if table is None or not (alteration.column_of(Action.ADD_COLUMN) and alteration.is_conditional):
         return False
     column = folded(alteration.path[0])
@@ -208,25 +208,25 @@ def _action(text: str, start: int) -> _Action:
 def _added(text: str, reader: Reader, start: int, column: str, edits: list[Edit]) -> _Action:
     """Parse an ADD COLUMN action."""
     lexemes = reader.lexemes
-    behind = next(at for at in range(start + 1, reader.end) if lexemes[at].identifier == column) + 1
-    numbering = serial_at(lexemes, behind)
-    for at in range(behind, reader.end):
+    after = next(at for at in range(start + 1, reader.end) if lexemes[at].identifier == column) + 1
+    numbering = serial_at(lexemes, after)
+    for at in range(after, reader.end):
         numbering = numbering or identity_at(lexemes, at)
     if numbering is not None:
         edits.append(Edit(numbering.start, numbering.end, numbering.type))
     quoted = quote_identifier(column)
     later: list[str] = []
-    for at, said in _constraints(reader, behind):
-        if said == "NOT NULL" and (numbering is not None or _is_computed(reader, behind)):
+    for at, constraint in _constraints(reader, after):
+        if constraint == "NOT NULL" and (numbering is not None or _is_computed(reader, after)):
             later.append(f"ALTER {quoted} SET NOT NULL")
-        elif said != "NOT NULL" and numbering is not None:
-            later.append(f"ADD {said} ({quoted})")
+        elif constraint != "NOT NULL" and numbering is not None:
+            later.append(f"ADD {constraint} ({quoted})")
         else:
             continue
-        edits.append(Edit(lexemes[at].start, lexemes[at + said.count(" ")].end, ""))
+        edits.append(Edit(lexemes[at].start, lexemes[at + constraint.count(" ")].end, ""))
     if numbering is not None and not later:
         later.append(f"ALTER {quoted} SET NOT NULL")
-    return _Action(composed_of(text, edits), column, adds=True, numbering=numbering, behind=tuple(later))
+    return _Action(composed_of(text, edits), column, adds=True, numbering=numbering, after=tuple(later))
 
 
 def _constraints(reader: Reader, start: int) -> Iterator[tuple[int, str]]:

@@ -22,10 +22,10 @@ from ...parser.lexer import Lexeme
 from ...parser.names import name_at
 from ...parser.words import Words
 from ...types import Parameters, quote_identifier, quote_string
-from ..client import PostgresClient, home_of
+from ..client import PostgresClient, engine_name_of
 from ..dialect.additions.tables import table_named
 from ..statement import Statement, refuse_parameters
-from .serial_columns import Numbering, give_sequence, identity_at, make_sequence, serial_at
+from .serial_columns import Numbering, identity_at, make_sequence, serial_at, set_sequence_owner
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,8 +63,8 @@ class CreateTable(Statement):
         if self._is_there or not numbered:
             return self._make({})
         is_temporary = classify(self._sql).temporary
-        table = ".".join(map(quote_identifier, home_of(self._state, self._name)))
-        with self._state.as_one():
+        table = ".".join(map(quote_identifier, engine_name_of(self._state, self._name)))
+        with self._state.atomic():
             sequences: dict[_Part, str] = {}
             for part, numbering in numbered.items():
                 sequences[part] = make_sequence(
@@ -74,7 +74,7 @@ class CreateTable(Statement):
             self._state.session.catch_up()
             if table_named(self._state.session.context, self._name) is not None and not is_temporary:
                 for part, sequence in sequences.items():
-                    give_sequence(self._state, sequence, table, numbered[part].identity)
+                    set_sequence_owner(self._state, sequence, table, numbered[part].identity)
             return result
 
     def _make(self, sequences: Mapping[_Part, str]) -> Result:
@@ -110,7 +110,7 @@ def find_create_table(state: PostgresClient, sql: str) -> Statement | None:
     parts = sorted([*types, *_own_parts(words.lexemes, opening)], key=lambda part: part.start)
     if not parts and not is_unlogged:
         return None
-    gateway, full = state.session.context.gateway, home_of(state, name)
+    gateway, full = state.session.context.gateway, engine_name_of(state, name)
     is_there = may_exist and gateway.find_listed(full) is not None
     return CreateTable(state, sql, name, parts, is_there=is_there)
 

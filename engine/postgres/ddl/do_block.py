@@ -28,11 +28,11 @@ _HINT = (
     "statements individually."
 )
 _SAVEPOINT = "duckraft_do"
-_THERE_ALREADY = frozenset({"42710", "42P07", "42701", "42P06", "42723"})
+_DUPLICATE_STATES = frozenset({"42710", "42P07", "42701", "42P06", "42723"})
 _CONDITIONS = {
     **dict.fromkeys(
         [f"duplicate_{kind}" for kind in ("object", "table", "column", "schema", "function")],
-        _THERE_ALREADY,
+        _DUPLICATE_STATES,
     ),
     "unique_violation": frozenset({"23505"}),
     "undefined_object": frozenset({"42704"}),
@@ -104,14 +104,14 @@ class DoBlock(Statement):
         # Statements on roles are not transactional.
         is_apart = any(classify(text).kind is StatementKind.ACCESS for text in texts)
         try:
-            with nullcontext() if is_apart else self._state.as_one():
-                self._take_handled()
+            with nullcontext() if is_apart else self._state.atomic():
+                self._run_with_handlers()
         except Error as error:
             error.position = None  # The position refers to a step, not to the client's text.
             raise
         return Result((), "DO")
 
-    def _take_handled(self) -> None:
+    def _run_with_handlers(self) -> None:
         has_savepoint = bool(self._handlers) and self._state.in_transaction
         if has_savepoint:
             self._state.session.execute(f"SAVEPOINT {_SAVEPOINT}")

@@ -6,7 +6,7 @@ from ...errors import Notice, NotSupportedError, ProgrammingError
 from ...parser.words import Words
 from ..client import PostgresClient
 from ..pg_catalog.static import EXTENSIONS
-from ..statement import Statement, Warned
+from ..statement import NoticeOnly, Statement
 
 _USAGE = (
     "CREATE EXTENSION [IF NOT EXISTS] name [SCHEMA name] [VERSION 'text'] [CASCADE], or DROP EXTENSION name"
@@ -27,7 +27,7 @@ def find_extension(state: PostgresClient, sql: str) -> Statement | None:
             words.name() if words.next is not None and words.next.string is None else words.string()
     words.finish()
     if name in EXTENSIONS:
-        told = f'extension "{name}" is built in, with {EXTENSIONS[name]}'
+        message = f'extension "{name}" is built in, with {EXTENSIONS[name]}'
     elif verb == "CREATE":
         raise NotSupportedError(
             f'extension "{name}" is not available',
@@ -35,7 +35,7 @@ def find_extension(state: PostgresClient, sql: str) -> Statement | None:
             position=position,
         )
     elif is_lenient:
-        told = f'extension "{name}" does not exist, skipping'
+        message = f'extension "{name}" does not exist, skipping'
     else:
         raise ProgrammingError(f'extension "{name}" does not exist', sqlstate="42704", position=position)
-    return Warned(state, f"{verb} EXTENSION", Notice(told))
+    return NoticeOnly(state, f"{verb} EXTENSION", Notice(message))

@@ -17,7 +17,7 @@ from ...parser.reader import Reader
 from ...types import quote_identifier
 from ..client import PostgresClient
 from ..dialect.additions.tables import table_named
-from .serial_columns import drop_sequence, give_sequence, name_of
+from .serial_columns import drop_sequence, name_of, set_sequence_owner
 
 _OPTIONS = frozenset({"GENERATED", "INCREMENT", "START", "MINVALUE", "MAXVALUE", "CYCLE", "NO", "CACHE"})
 
@@ -39,16 +39,16 @@ class IdentityAction:
             state.run(
                 f"SELECT {quote_identifier(column)} FROM {'.'.join(map(quote_identifier, name))} LIMIT 0"
             ).close()
-            told = f'column "{column}" of relation "{name[-1]}" is not an identity column'
+            message = f'column "{column}" of relation "{name[-1]}" is not an identity column'
             if not self.if_exists:
-                raise ProgrammingError(told, sqlstate="55000")
-            state.tell(Notice(f"{told}, skipping"))
+                raise ProgrammingError(message, sqlstate="55000")
+            state.tell(Notice(f"{message}, skipping"))
             return
         if self.drops:
             state.run(f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} DROP DEFAULT")
             drop_unused(state, sequence)
         if self.generated:
-            give_sequence(state, name_of(sequence), name_of(table), self.generated)
+            set_sequence_owner(state, name_of(sequence), name_of(table), self.generated)
         if self.options:
             state.run(f"ALTER SEQUENCE {name_of(sequence)} {self.options}")
 

@@ -13,7 +13,7 @@ import re
 from itertools import count
 
 from ...errors import Notice, NotSupportedError, ProgrammingError
-from ...gateway.composed import Composed, in_statement
+from ...gateway.composed import ComposedSql, in_statement
 from ...gateway.results.result import Result
 from ...lazy import dataclass
 from ...parser.classify import StatementKind
@@ -63,13 +63,13 @@ class CreateIndex(Statement):
         index = self._index
         if index.skipped:
             self._state.run(f"SELECT 1 FROM {index.table} LIMIT 0").close()
-            told = f"skipping an index on {index.table}: {index.skipped}"
+            message = f"skipping an index on {index.table}: {index.skipped}"
             detail = "Queries give the same results without it."
-            self._state.tell(Notice(told, sqlstate="01000", severity="WARNING", detail=detail))
+            self._state.tell(Notice(message, sqlstate="01000", severity="WARNING", detail=detail))
             return Result((), "CREATE INDEX")
         name = f"{quote_identifier(self._free_name())} " if index.name_at else ""
         sql, first, second = index.sql, index.name_at, index.options_at
-        composed = Composed(
+        composed = ComposedSql(
             (
                 (sql[:first], 0),
                 (name, None),
@@ -99,19 +99,19 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
     found = None if on is None else name_at(reader.lexemes, start)
     if on is None or found is None:
         return None
-    table, behind = found
+    table, after = found
     method = (
-        reader.lexemes[behind + 1].identifier.upper()
-        if reader.word(behind) == "USING" and behind + 1 < reader.end
+        reader.lexemes[after + 1].identifier.upper()
+        if reader.word(after) == "USING" and after + 1 < reader.end
         else ""
     )
-    opening = behind + 2 * bool(method)
+    opening = after + 2 * bool(method)
     closing = reader.closing(opening) if reader.symbol(opening) == "(" else None
     if closing is None:
         return None
     keys = reader.listed(opening + 1, closing)
     unused = [(at, at + 1) for at in (2 + is_unique, on + 1) if reader.word(at) in ("CONCURRENTLY", "ONLY")]
-    unused += [(behind, opening)] if method in ("BTREE", "HASH") else []
+    unused += [(after, opening)] if method in ("BTREE", "HASH") else []
     unused += [span for key in keys if (span := _operator_class(reader, *key))]
     end = closing + 1
     while (
@@ -138,7 +138,7 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
     parts = ("expr" if reader.symbol(first) else lexemes[first].identifier for first, _ in keys)
     index = _Index(
         blanked(sql, [(lexemes[first].start, lexemes[last - 1].end) for first, last in unused]),
-        sql[lexemes[start].start : lexemes[behind - 1].end],
+        sql[lexemes[start].start : lexemes[after - 1].end],
         0 if is_named else lexemes[on].start,
         "_".join((table[-1], *parts, "idx")),
         options,
@@ -189,7 +189,7 @@ class RenameIndex(Statement):
         refuse_parameters(parameters)
         found = self._described(self._name)
         if found is None:
-            self._pass_over()
+            self._handle_missing()
         elif found[2]:
             raise NotSupportedError(
                 f'index "{self._name[-1]}" belongs to a constraint and cannot be renamed',
@@ -208,7 +208,7 @@ class RenameIndex(Statement):
         )
         return next(iter(self._state.run(query).fetchall()), None)
 
-    def _pass_over(self) -> None:
+    def _handle_missing(self) -> None:
         """Raise ProgrammingError for a missing index, unless there is nothing to do."""
         # A primary key without a name of its own follows its table's name. Rails renames it after the table.
         renamed = (
@@ -224,7 +224,7 @@ class RenameIndex(Statement):
         old = reader.lexemes[(reader.find(0, "ON") or 1) - 1]
         sql = definition[: old.start] + quote_identifier(self._new_name) + definition[old.end :]
         create = find_create_index(self._state, sql)
-        with self._state.as_one():
+        with self._state.atomic():
             self._state.run(sql) if create is None else create.run()
             self._state.run(f"DROP INDEX {_written(self._name)}")
             if comment is not None:

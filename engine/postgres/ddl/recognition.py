@@ -65,7 +65,7 @@ _ONLY = re.compile(r"(\s*alter\s+table\s+(?:if\s+exists\s+)?)only(?=\s)", re.IGN
 """ONLY has no effect, because there is no table inheritance."""
 
 
-def without_defaults(sql: str) -> str:
+def without_noise_words(sql: str) -> str:
     """Return DDL without the words that have no effect, such as LOCAL for a temporary table."""
     if _SEQUENCE.match(sql):
         return _OF_SEQUENCE.sub(lambda found: " " * len(found[0]), sql)

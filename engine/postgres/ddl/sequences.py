@@ -23,7 +23,7 @@ from ...types import Parameters, quote_identifier, quote_string
 from ..client import PostgresClient
 from ..dialect.additions.tables import sequence_named, table_named
 from ..statement import Statement, refuse_parameters
-from .serial_columns import drop_sequence, give_sequence, name_of
+from .serial_columns import drop_sequence, name_of, set_sequence_owner
 
 
 class DropSequence(Statement):
@@ -47,7 +47,7 @@ class DropSequence(Statement):
         ):
             return self._state.run(self._sql)
         steps = self._without_defaults(sequence)
-        with self._state.as_one():
+        with self._state.atomic():
             for step in steps:
                 self._state.run(step)
             drop_sequence(self._state, sequence)
@@ -55,7 +55,7 @@ class DropSequence(Statement):
 
     def _without_defaults(self, sequence: Sequence) -> list[str]:
         """Return statements that drop the defaults using a sequence. Raises ProgrammingError if they must stay."""
-        drawing = _drawing(self._state, sequence)
+        drawing = _dependent_columns(self._state, sequence)
         if drawing and (sequence.identity or not self._cascades):
             table, column = drawing[0]
             raise ProgrammingError(
@@ -96,9 +96,9 @@ class RenameSequence(Statement):
         words.expect("SEQUENCE")
         words.take("IF", "NOT", "EXISTS")
         words.qualified_name()
-        with state.as_one():
+        with state.atomic():
             state.run(f"CREATE SEQUENCE {new} {sequence.sql[words.lexemes[words.index - 1].end :]}")
-            for table, column in _drawing(state, sequence):
+            for table, column in _dependent_columns(state, sequence):
                 default = f"nextval({quote_string(new)})"
                 state.run(
                     f"ALTER TABLE {name_of(table)} ALTER {quote_identifier(column)} SET DEFAULT {default}"
@@ -106,12 +106,14 @@ class RenameSequence(Statement):
             ((value,),) = state.run(f"SELECT nextval({quote_string(name_of(sequence))})").fetchall()
             state.run(f"ALTER SEQUENCE {new} RESTART WITH {value}")
             if sequence.owner is not None:
-                give_sequence(state, new, ".".join(map(quote_identifier, sequence.owner)), sequence.identity)
+                set_sequence_owner(
+                    state, new, ".".join(map(quote_identifier, sequence.owner)), sequence.identity
+                )
             drop_sequence(state, sequence)
         return Result((), "ALTER SEQUENCE")
 
 
-def _drawing(state: PostgresClient, sequence: Sequence) -> list[tuple[Table, str]]:
+def _dependent_columns(state: PostgresClient, sequence: Sequence) -> list[tuple[Table, str]]:
     """Return the columns whose defaults use a sequence."""
     gateway = state.session.context.gateway
     return [

@@ -16,7 +16,7 @@ from ...lazy import dataclass
 from ...parser.lexer import Lexeme, matching_parenthesis
 from ...parser.names import name_at
 from ...types import quote_identifier
-from ..client import PostgresClient, home_of
+from ..client import PostgresClient, engine_name_of
 from ..dialect.additions.tables import sequence_named, table_named
 
 _NUMBERS = {
@@ -56,19 +56,19 @@ def serial_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
 def identity_at(lexemes: list[Lexeme], index: int) -> Numbering | None:
     """Parse the GENERATED … AS IDENTITY clause at `index`, or return None."""
     for identity in _IDENTITIES:
-        behind = index + len(identity)
-        if [one.upper for one in lexemes[index:behind]] == identity:
-            return replace(_identity(lexemes, index, behind), identity=" ".join(identity[1:-2]))
+        after = index + len(identity)
+        if [one.upper for one in lexemes[index:after]] == identity:
+            return replace(_identity(lexemes, index, after), identity=" ".join(identity[1:-2]))
     return None
 
 
-def _identity(lexemes: list[Lexeme], start: int, behind: int) -> Numbering:
+def _identity(lexemes: list[Lexeme], start: int, after: int) -> Numbering:
     """Parse an identity clause, including the sequence options in parentheses that may follow its keywords."""
-    closing = matching_parenthesis(lexemes, behind) if lexemes[behind : behind + 1] else None
-    if closing is None or lexemes[behind].text != "(":
-        return Numbering(lexemes[start].start, lexemes[behind - 1].end)
+    closing = matching_parenthesis(lexemes, after) if lexemes[after : after + 1] else None
+    if closing is None or lexemes[after].text != "(":
+        return Numbering(lexemes[start].start, lexemes[after - 1].end)
     sequence: tuple[str, ...] = ()
-    first = behind + 1
+    first = after + 1
     if [lexeme.upper for lexeme in lexemes[first : first + 2]] == ["SEQUENCE", "NAME"]:
         named = name_at(lexemes, first + 2)
         if named is not None:
@@ -86,7 +86,7 @@ def make_sequence(
     is_temporary: bool = False,
 ) -> str:
     """Create a column's sequence and return its quoted name. Raises errors.Error."""
-    *schema, last = home_of(state, table)
+    *schema, last = engine_name_of(state, table)
     context = state.session.context
     if is_temporary:  # The sequence has no owner, so the next table of this name replaces it.
         name = quote_identifier(f"{last}_{column}_seq")
@@ -97,12 +97,12 @@ def make_sequence(
     free = (
         one for one in names if sequence_named(context, one) is None and table_named(context, one) is None
     )
-    name = ".".join(map(quote_identifier, home_of(state, numbering.sequence or next(free))))
+    name = ".".join(map(quote_identifier, engine_name_of(state, numbering.sequence or next(free))))
     state.run(f"CREATE SEQUENCE {name} {numbering.options}")
     return name
 
 
-def give_sequence(state: PostgresClient, sequence: str, table: str, identity: str) -> None:
+def set_sequence_owner(state: PostgresClient, sequence: str, table: str, identity: str) -> None:
     """Make a table the owner of a sequence. Both names must be quoted, and `identity` is as in `Numbering`."""
     state.run(f"ALTER SEQUENCE {sequence} OWNED BY {table}{identity and ' GENERATED '}{identity}")
 

@@ -20,7 +20,7 @@ from ...parser.reader import Reader
 from ...types import Parameters
 from ..client import PostgresClient
 from ..dialect.additions.missing_types import STORED_AS_TEXT
-from ..dialect.operands import behind_type
+from ..dialect.operands import end_of_type
 from ..statement import Statement, refuse_parameters
 
 _AS_TEXT = (
@@ -54,11 +54,11 @@ def find_type(state: PostgresClient, sql: str) -> Statement | None:
     found = name_at(reader.lexemes, at + 1)
     if found is None or reader.word(at) not in ("DOMAIN", "TYPE"):
         return None
-    name, behind = found
-    head = f"CREATE TYPE {sql[reader.lexemes[at + 1].start : reader.lexemes[behind - 1].end]} AS"
+    name, after = found
+    head = f"CREATE TYPE {sql[reader.lexemes[at + 1].start : reader.lexemes[after - 1].end]} AS"
     if reader.word(at) == "TYPE":
-        is_missing = reader.word(behind) == "AS" and (
-            reader.symbol(behind + 1) == "(" or reader.word(behind + 1) == "RANGE"
+        is_missing = reader.word(after) == "AS" and (
+            reader.symbol(after + 1) == "(" or reader.word(after + 1) == "RANGE"
         )
         if reader.word(0) != "CREATE" or not is_missing:
             return None
@@ -69,7 +69,7 @@ def find_type(state: PostgresClient, sql: str) -> Statement | None:
             _warning(f'type "{name[-1]}" is stored as text', _AS_TEXT),
         )
     if reader.word(0) == "CREATE":
-        base = _base_type(state, reader, behind + (reader.word(behind) == "AS"))
+        base = _base_type(state, reader, after + (reader.word(after) == "AS"))
         lost = (
             "Its constraints, its default and a maximum length are not applied. Declare them on the columns."
         )
@@ -79,7 +79,7 @@ def find_type(state: PostgresClient, sql: str) -> Statement | None:
             "CREATE DOMAIN",
             _warning(f'domain "{name[-1]}" is stored as its base type', lost),
         )
-    if reader.word(0) == "ALTER" and reader.word(behind) != "OWNER":
+    if reader.word(0) == "ALTER" and reader.word(after) != "OWNER":
         raise NotSupportedError(
             "ALTER DOMAIN can only change the owner",
             hint="In duckraft, a domain is an alias for its base type.",
@@ -90,7 +90,7 @@ def find_type(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def _base_type(state: PostgresClient, reader: Reader, start: int) -> str:
-    end = min(behind_type(reader.lexemes, start), reader.end)
+    end = min(end_of_type(reader.lexemes, start), reader.end)
     brackets = "[]" * sum(reader.symbol(at) == "[" for at in range(start, end))
     if (known := type_at(reader.lexemes, start)) is not None:
         return known.duckdb + brackets
@@ -118,20 +118,20 @@ def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> It
     found = name_at(reader.lexemes, start)
     if found is None:
         return
-    name, behind = found[0][-1].lower(), found[1]
-    first, last = reader.lexemes[start].start, reader.lexemes[behind - 1].end
+    name, after = found[0][-1].lower(), found[1]
+    first, last = reader.lexemes[start].start, reader.lexemes[after - 1].end
     if _definition(state, name).endswith(f" AS {NUMERIC}"):
         yield Edit(first, last, "numeric")  # A domain over numeric must also reject excess decimals.
     if not _is_missing(state, name):
         return
     yield Edit(first, last, "text".ljust(last - first))
     detail = _AS_TEXT
-    if [reader.word(at) for at in range(behind, behind + 3)] == [
+    if [reader.word(at) for at in range(after, after + 3)] == [
         "GENERATED",
         "ALWAYS",
         "AS",
-    ] and reader.symbol(behind + 3) == "(":
-        stored = reader.lexemes[min((reader.closing(behind + 3) or behind) + 1, reader.end - 1)]
+    ] and reader.symbol(after + 3) == "(":
+        stored = reader.lexemes[min((reader.closing(after + 3) or after) + 1, reader.end - 1)]
         yield Edit(last, stored.end, " " * (stored.end - last))
         detail = "It is not generated, and is NULL unless it is given a value."
     state.tell(_warning(f'column "{column}" of type {name} is stored as text', detail))

@@ -11,7 +11,7 @@ _ITEM = re.compile(r'\s*(?:"((?:[^"\\]|\\.)*)"|([^\s",{}\\][^",{}\\]*))\s*(,|$)'
 _ESCAPED = re.compile(r"\\(.)", re.DOTALL)
 
 
-def listed(items: Iterable[str | None]) -> str:
+def list_literal(items: Iterable[str | None]) -> str:
     """Return a DuckDB list literal of strings."""
     return f"[{', '.join('NULL' if item is None else quote_string(item) for item in items)}]"
 

@@ -14,7 +14,7 @@ from .operands import is_column
 
 LISTS = ("SELECT", "RETURNING")
 """These keywords start a list of result columns."""
-_BEHIND = frozenset(
+_LIST_TERMINATORS = frozenset(
     {
         "FROM",
         "WHERE",
@@ -76,7 +76,7 @@ def column_names(sql: str, names: Sequence[str]) -> Sequence[str]:
     return names
 
 
-def named(lexemes: list[Lexeme]) -> Iterator[tuple[int, str]]:
+def implicit_aliases(lexemes: list[Lexeme]) -> Iterator[tuple[int, str]]:
     """Yield the offset and text of each alias to append to a select list item."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper in LISTS:
@@ -108,7 +108,7 @@ def select_items(lexemes: list[Lexeme], start: int) -> Iterator[tuple[int, int]]
             depth += 1
         elif text in _CLOSING:
             depth -= 1
-        ends = depth < 0 or (depth == 0 and (text == ";" or lexemes[index].upper in _BEHIND))
+        ends = depth < 0 or (depth == 0 and (text == ";" or lexemes[index].upper in _LIST_TERMINATORS))
         if ends or (depth == 0 and text == ","):
             yield start, index
             start = index + 1
@@ -163,14 +163,14 @@ def _primary(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str, in
     if known.kind not in (Kind.WORD, Kind.QUOTED):
         return "", "", last + 1
     if end < last and lexemes[end].text == "(" and known.upper not in _NO_FUNCTIONS:
-        end = behind_call(lexemes, end, last)
+        end = end_of_call(lexemes, end, last)
     return known.identifier if known.kind is Kind.QUOTED else known.text.lower(), "", end
 
 
 def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
     """Returns the name that PostgreSQL's catalog has for the type at `start`, and the index after the type."""
     start += 2 if start + 2 < last and lexemes[start + 1].text == "." else 0
-    end = _behind_type(lexemes, start + 1, last)
+    end = _end_of_type(lexemes, start + 1, last)
     words = " ".join(
         one.identifier.lower() for one in lexemes[start:end] if one.kind in (Kind.WORD, Kind.QUOTED)
     )
@@ -179,7 +179,7 @@ def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
     return _TYPE_NAMES.get(words, words.partition(" ")[0]), end
 
 
-def _behind_type(lexemes: list[Lexeme], end: int, last: int) -> int:
+def _end_of_type(lexemes: list[Lexeme], end: int, last: int) -> int:
     """Return the index after a type whose first word ends at `end`, such as `time with time zone`."""
     while end < last:
         if lexemes[end].text == "(":
@@ -191,7 +191,7 @@ def _behind_type(lexemes: list[Lexeme], end: int, last: int) -> int:
     return end
 
 
-def behind_call(lexemes: list[Lexeme], opening: int, last: int) -> int:
+def end_of_call(lexemes: list[Lexeme], opening: int, last: int) -> int:
     """Return the index after a call, including its FILTER and OVER clauses."""
     end = closing(lexemes, opening) + 1
     while end + 1 < last and lexemes[end].upper in ("FILTER", "OVER") and lexemes[end + 1].text == "(":

@@ -36,26 +36,26 @@ def is_column(lexemes: list[Lexeme], first: int, last: int) -> bool:
     )
 
 
-def behind_operand(lexemes: list[Lexeme], start: int) -> int:
+def end_of_operand(lexemes: list[Lexeme], start: int) -> int:
     """Return the index after LIKE's right operand at `start`, which ends at any weaker operator."""
-    index = behind_primary(lexemes, start)
+    index = end_of_primary(lexemes, start)
     while index < len(lexemes):
         lexeme = lexemes[index]
         is_operator = lexeme.kind is Kind.SYMBOL and lexeme.text not in _COMPARISONS | _NEVER | _OPENING
         if not is_operator:
             return index
-        index = behind_primary(lexemes, index + 1)
+        index = end_of_primary(lexemes, index + 1)
     return index
 
 
-def behind_primary(lexemes: list[Lexeme], start: int) -> int:
+def end_of_primary(lexemes: list[Lexeme], start: int) -> int:
     """Return the index after a primary expression, including its signs, casts and subscripts."""
     index = start
     while text_at(lexemes, index) in _SIGNS:
         index += 1
     word = text_at(lexemes, index).upper()
     if word == "CASE":
-        index = _behind_case(lexemes, index)
+        index = _end_of_case(lexemes, index)
     elif word == "(":
         index = closing(lexemes, index) + 1
     else:
@@ -64,19 +64,19 @@ def behind_primary(lexemes: list[Lexeme], start: int) -> int:
     while index < len(lexemes):
         text = lexemes[index].text
         if text == "::":
-            index = behind_type(lexemes, index + 1)
+            index = end_of_type(lexemes, index + 1)
         elif text in _OPENING:
             index = closing(lexemes, index) + 1
         elif text == "." or lexemes[index].upper == "COLLATE":
             index += 2
         elif [one.upper for one in lexemes[index : index + 3]] == ["AT", "TIME", "ZONE"]:
-            index = behind_primary(lexemes, index + 3)
+            index = end_of_primary(lexemes, index + 3)
         else:
             return index
     return index
 
 
-def behind_type(lexemes: list[Lexeme], start: int) -> int:
+def end_of_type(lexemes: list[Lexeme], start: int) -> int:
     """Return the index after a type, such as `numeric(10, 2)[]` or `timestamp with time zone`."""
     index = start + 1
     while text_at(lexemes, index) == ".":
@@ -101,7 +101,7 @@ def behind_type(lexemes: list[Lexeme], start: int) -> int:
     return index
 
 
-def _behind_case(lexemes: list[Lexeme], start: int) -> int:
+def _end_of_case(lexemes: list[Lexeme], start: int) -> int:
     depth = 0
     for index in range(start, len(lexemes)):
         depth += (lexemes[index].upper == "CASE") - (lexemes[index].upper == "END")

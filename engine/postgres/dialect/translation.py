@@ -65,16 +65,16 @@ def in_duckdb(sql: str, dialect: Dialect) -> Translation | None:
     """Translate a statement into DuckDB's SQL, or return None if nothing changes. Raises errors.Error."""
     if dialect is Dialect.DUCKDB or not differences.may_differ(sql):
         return None
-    return _remembered(sql) if len(sql) <= _LONG else _made(sql)
+    return _translate_cached(sql) if len(sql) <= _LONG else _translate(sql)
 
 
 @lru_cache(maxsize=_REMEMBERED_TEXTS)
-def _remembered(sql: str) -> Translation | None:
+def _translate_cached(sql: str) -> Translation | None:
     """Return a cached translation, since clients repeat the same statements."""
-    return _made(sql)
+    return _translate(sql)
 
 
-def _made(sql: str) -> Translation | None:
+def _translate(sql: str) -> Translation | None:
     return translation_of(sql, differences.edits(sql))
 
 

@@ -17,7 +17,7 @@ from .layout import SCHEMA as S
 DATABASE = f"{S}.database_name()"
 """This SQL expression gives the name of the database."""
 
-HOME = "public"
+PUBLIC_SCHEMA = "public"
 """Clients see the schema `main` under this name, unless a real schema has it."""
 
 Contents = dict[str, str | tuple[str, ...]]
@@ -26,7 +26,7 @@ Contents = dict[str, str | tuple[str, ...]]
 OWNER = 10
 """This is the OID of the role that owns objects by default."""
 
-FIRST_OF_USERS = 16_384
+FIRST_USER_OID = 16_384
 """The OIDs of user objects start here."""
 
 SYSTEM_NAMESPACE, INFORMATION_NAMESPACE = 11, 13_000
@@ -45,7 +45,7 @@ DuckDB's own OIDs are unique within an instance, so they are used unchanged. All
 cast them to `integer`.
 """
 
-_MANY = 200_000_000
+_OID_RANGE = 200_000_000
 """OIDs that are composed of several numbers wrap around at this many per kind."""
 
 _MINE = "database_name = 'memory' AND NOT internal"
@@ -72,7 +72,7 @@ def sources(shards: Iterable[str]) -> Contents:
         "source_sequences": f"FROM {LISTS}.duckdb_sequences() WHERE database_name = 'memory'",
         "source_schemas": f"""
             SELECT *, schema_name = 'main' AS is_home,
-                CASE WHEN is_home AND NOT bool_or(lower(schema_name) = '{HOME}') OVER () THEN '{HOME}'
+                CASE WHEN is_home AND NOT bool_or(lower(schema_name) = '{PUBLIC_SCHEMA}') OVER () THEN '{PUBLIC_SCHEMA}'
                     ELSE schema_name END AS shown
             FROM {LISTS}.duckdb_schemas() WHERE database_name = 'memory'
         """,
@@ -80,7 +80,7 @@ def sources(shards: Iterable[str]) -> Contents:
         "source_constraints": f"""
             SELECT c.* EXCLUDE (number, of_type) REPLACE (coalesce(n.constraint_name, CASE c.constraint_type
                     WHEN 'PRIMARY KEY' THEN c.table_name || '_pkey' ELSE c.constraint_name END) AS constraint_name),
-                {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_MANY} AS oid,
+                {_CONSTRAINTS} + (c.table_oid * 1024 + c.number) % {_OID_RANGE} AS oid,
                 list_transform(c.constraint_column_indexes, lambda i: i + 1) AS keys,
                 coalesce(d.deferrable, false) AS deferrable, coalesce(d.deferred, false) AS deferred,
                 coalesce(d.on_delete, 'NO ACTION') AS on_delete, coalesce(d.on_update, 'NO ACTION') AS on_update
@@ -246,7 +246,7 @@ DEFINITIONS: Contents = {
         """,
     ),
     "pg_enum": f"""
-        SELECT (type_oid * 1000 + number) % {_MANY} AS oid, type_oid AS enumtypid, number AS enumsortorder,
+        SELECT (type_oid * 1000 + number) % {_OID_RANGE} AS oid, type_oid AS enumtypid, number AS enumsortorder,
             label AS enumlabel, 3501 AS tableoid
         FROM (SELECT type_oid, unnest(labels) AS label, unnest(range(1, len(labels) + 1)) AS number
               FROM {S}.source_enums)
@@ -343,7 +343,7 @@ INDEXES = f"""
 FUNCTIONS: Contents = {
     "source_functions": f"""
         SELECT *, (function_oid * 1024 + row_number() OVER (PARTITION BY function_oid ORDER BY parameter_types))
-            % {_MANY} AS oid
+            % {_OID_RANGE} AS oid
         FROM {LISTS}.duckdb_functions() WHERE function_type IN ('scalar', 'aggregate', 'macro', 'table', 'table_macro',
             'window')
     """,

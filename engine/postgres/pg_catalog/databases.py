@@ -6,11 +6,11 @@ from zlib import crc32
 
 from ...gateway.gateway import Gateway
 from ...gateway.services.databases import MAIN
-from .contents import FIRST_OF_USERS, OWNER, Contents
+from .contents import FIRST_USER_OID, OWNER, Contents
 from .layout import SCHEMA as S
 from .static import Columns, columns
 
-_MANY = 1_000_000_000
+_OID_RANGE = 1_000_000_000
 
 
 def names(gateway: Gateway) -> tuple[str, ...]:
@@ -22,7 +22,10 @@ def table(databases: tuple[str, ...]) -> Columns:
     """Return the source table for `CONTENTS`. A database's OID is derived from its name."""
     return columns(
         "oid:UINTEGER name:VARCHAR",
-        [(1 if name == MAIN else FIRST_OF_USERS + crc32(name.encode()) % _MANY, name) for name in databases],
+        [
+            (1 if name == MAIN else FIRST_USER_OID + crc32(name.encode()) % _OID_RANGE, name)
+            for name in databases
+        ],
     )
 
 

@@ -6,7 +6,7 @@ same name and behavior are omitted. `dialect/additions` redirects calls to the m
 
 from __future__ import annotations
 
-from ...gateway.user_catalog import KEPT, SEARCHED
+from ...gateway.user_catalog import EMULATED_SETTINGS_VARIABLE, SEARCHED
 from ...parser.full_names import with_full_names
 from .contents import DATABASE
 from .layout import INFORMATION
@@ -38,7 +38,10 @@ def _of_function(column: str) -> str:
 
 _PLAIN = "replace(regexp_replace(lower(CAST(the_name AS VARCHAR)), '\\s*[.]\\s*', '.', 'g'), '\"', '')"
 _OF_DATABASE = f"regexp_replace({_PLAIN}, '^' || regexp_escape(lower({DATABASE})) || '[.]([^.]+[.])', '\\1')"
-_SEARCHED = f"string_split(CAST(getvariable('{KEPT}') AS MAP(VARCHAR, VARCHAR))['{SEARCHED}'], ',')"
+_SEARCHED = (
+    f"string_split(CAST(getvariable('{EMULATED_SETTINGS_VARIABLE}') AS MAP(VARCHAR, VARCHAR))"
+    f"['{SEARCHED}'], ',')"
+)
 _IN_PATH = f"list_position({_SEARCHED}, string_split(duckraft_other, '.')[1])"
 _IS_VISIBLE = (
     f"CASE WHEN {_SEARCHED} IS NULL OR duckraft_space = 'pg_catalog' THEN duckraft_visible"
@@ -85,7 +88,7 @@ _SHOWN_TYPE = f"""
 """
 
 
-_MAY = (
+_HAS_PRIVILEGE = (
     f"CASE WHEN the_name IS NOT NULL THEN EXISTS (SELECT 1 FROM {S}.look_rights WHERE duckraft_relation = {_RELATION}"
     " AND (duckraft_role IN (lower(CAST(the_user AS VARCHAR)), '*')"
     " OR CAST(duckraft_role_oid AS VARCHAR) = CAST(the_user AS VARCHAR))"
@@ -93,9 +96,9 @@ _MAY = (
 )
 
 
-def _may_on_column(condition: str) -> str:
+def _has_column_privilege(condition: str) -> str:
     return (
-        f"{_MAY} OR EXISTS (SELECT 1 FROM {S}.look_column_rights WHERE duckraft_relation = {_RELATION}"
+        f"{_HAS_PRIVILEGE} OR EXISTS (SELECT 1 FROM {S}.look_column_rights WHERE duckraft_relation = {_RELATION}"
         f" AND {condition} AND list_contains(duckraft_roles, lower(CAST(the_user AS VARCHAR)))"
         " AND list_has_any(regexp_split_to_array(upper(the_privilege), '\\s*,\\s*'), duckraft_privileges))"
     )
@@ -109,13 +112,13 @@ _PRIVILEGES = (
 
 def _exploded(columns: str) -> str:
     """Return a query that expands an ACL such as `['ann=r*w/bob']` to one row per role and privilege."""
-    whom, rights, by = (
+    whom, privileges, by = (
         f"regexp_extract(duckraft_item, '^(.*)=([^=/]*)/(.*)$', {part})" for part in (1, 2, 3)
     )
     return f"""
         SELECT {columns} FROM (
             SELECT {whom} AS duckraft_whom, {by} AS duckraft_by,
-                unnest(regexp_extract_all({rights}, '[A-Za-z][*]?')) AS duckraft_right
+                unnest(regexp_extract_all({privileges}, '[A-Za-z][*]?')) AS duckraft_right
             FROM (SELECT unnest(a) AS duckraft_item)) AS i
         LEFT JOIN {S}.look_roles AS r ON r.duckraft_name = i.duckraft_whom
         LEFT JOIN {S}.look_roles AS g ON g.duckraft_name = i.duckraft_by
@@ -403,7 +406,7 @@ _OF_PRIVILEGES = [
 RELATION_CHECKS = frozenset({"has_table_privilege", "has_any_column_privilege"})
 """These checks take a user as their first argument, which defaults to the current user."""
 
-OF_HOME = frozenset({"current_schema", "current_schemas"})
+SEARCH_PATH_MACROS = frozenset({"current_schema", "current_schemas"})
 """These macros take the search path as an implicit first argument."""
 
 _NULL_OF_SOME = [
@@ -448,12 +451,12 @@ MACROS |= {
     for kind in (*_OF_PRIVILEGES, "table", "foreign_data_wrapper")
 }
 MACROS |= {
-    "has_table_privilege": (("the_user, the_name, the_privilege", _MAY),),
-    "has_any_column_privilege": (("the_user, the_name, the_privilege", _may_on_column("true")),),
+    "has_table_privilege": (("the_user, the_name, the_privilege", _HAS_PRIVILEGE),),
+    "has_any_column_privilege": (("the_user, the_name, the_privilege", _has_column_privilege("true")),),
     "has_column_privilege": (
         (
             "the_user, the_name, the_column, the_privilege",
-            _may_on_column("list_contains(duckraft_column, lower(CAST(the_column AS VARCHAR)))"),
+            _has_column_privilege("list_contains(duckraft_column, lower(CAST(the_column AS VARCHAR)))"),
         ),
     ),
 }

@@ -6,9 +6,9 @@ name binds to the nearest matching column.
 
 from __future__ import annotations
 
-from .contents import FIRST_OF_USERS, SYSTEM_NAMESPACE, Contents
+from .contents import FIRST_USER_OID, SYSTEM_NAMESPACE, Contents
 from .layout import SCHEMA as S
-from .roles import ANYBODY
+from .roles import ANY_ROLE
 
 _QUOTED = (
     "CASE WHEN regexp_full_match({0}, '[a-z_][a-z0-9_$]*')"
@@ -117,7 +117,7 @@ LOOKUPS: Contents = {
         UNION
         SELECT r.rolname, c.oid, unnest({_EVERYTHING})
         FROM {S}.pg_class AS c JOIN {S}.pg_authid AS r ON r.oid = c.relowner OR r.rolsuper
-        WHERE c.relkind IN ('r', 'm', 'v', 'S') AND c.oid >= {FIRST_OF_USERS}
+        WHERE c.relkind IN ('r', 'm', 'v', 'S') AND c.oid >= {FIRST_USER_OID}
     """,
     "look_rights": f"""
         SELECT g.role AS duckraft_role, g.oid AS duckraft_role_oid, c.oid AS duckraft_relation,
@@ -129,7 +129,7 @@ LOOKUPS: Contents = {
             SELECT rolname AS role, oid FROM {S}.pg_authid WHERE rolsuper
             UNION ALL SELECT role, 0 FROM {S}.source_anybody) AS r
         UNION
-        SELECT '{ANYBODY}', 0, c.oid, 'SELECT' FROM {S}.pg_class AS c WHERE c.oid < {FIRST_OF_USERS}
+        SELECT '{ANY_ROLE}', 0, c.oid, 'SELECT' FROM {S}.pg_class AS c WHERE c.oid < {FIRST_USER_OID}
     """,
 }
 """These tables are filled in this order."""

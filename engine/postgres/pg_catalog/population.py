@@ -37,7 +37,7 @@ _ACTIVITY = re.compile(r"pg_stat_(?:activity|ssl|database)|pg_locks|pg_prepared_
 
 
 @dataclass(slots=True)
-class _Shown:
+class _FilledVersions:
     """This records the catalog version from which each group of relations was filled, or -1 for never."""
 
     definitions: int = -1
@@ -48,7 +48,7 @@ class _Shown:
     """This is not the lock of the system tables, which an alert holds while it counts all tables' rows."""
 
 
-_shown: WeakKeyDictionary[duck.Connection, _Shown] = WeakKeyDictionary()
+_shown: WeakKeyDictionary[duck.Connection, _FilledVersions] = WeakKeyDictionary()
 """The key is the DuckDB instance, because a restart loses the tables."""
 
 
@@ -65,7 +65,7 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
 
 def _refresh(gateway: Gateway, sql: str, session: str) -> None:
-    shown = _shown.setdefault(gateway.instance, _Shown())
+    shown = _shown.setdefault(gateway.instance, _FilledVersions())
     with shown.lock:
         version = gateway.catalog.version
         measures = _BYTES.search(sql) is not None
@@ -77,7 +77,7 @@ def _refresh(gateway: Gateway, sql: str, session: str) -> None:
         is_shown = shown.definitions == version and shown.databases == names
         if is_shown and not (resized or lacks_views or lacks_functions or is_active):
             return
-        with gateway.estimating() as connection:
+        with gateway.statistics_connection() as connection:
             duck.begin(connection)
             if shown.definitions < 0:
                 _install(connection, gateway.name)

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from zlib import crc32
 
 from ...access.policies import Policy
-from ...access.rights import Right, TableRight
+from ...access.privileges import Privilege, TablePrivilege
 from ...access.roles import COLUMN, PUBLIC, RELATION, Access, Object
 from ...parser.policies import ALL
 from ...types import Row
@@ -20,24 +20,24 @@ from .static import Columns, columns
 SYSTEM_ROLE = "duckraft"
 """This role owns all objects that have no other owner."""
 
-ANYBODY = "*"
+ANY_ROLE = "*"
 """This wildcard matches any role."""
 
 _LETTERS = {
-    TableRight.SELECT: "r",
-    TableRight.INSERT: "a",
-    TableRight.UPDATE: "w",
-    TableRight.DELETE: "d",
-    TableRight.TRUNCATE: "D",
-    TableRight.REFERENCES: "x",
+    TablePrivilege.SELECT: "r",
+    TablePrivilege.INSERT: "a",
+    TablePrivilege.UPDATE: "w",
+    TablePrivilege.DELETE: "d",
+    TablePrivilege.TRUNCATE: "D",
+    TablePrivilege.REFERENCES: "x",
 }
 _FIRST_OID = 100_000
-_MANY = 1_000_000_000
+_OID_RANGE = 1_000_000_000
 
 
 def role_oid(name: str) -> int:
     """Return a role's OID, which is derived from its name."""
-    return OWNER if name == SYSTEM_ROLE else _FIRST_OID + crc32(name.encode()) % _MANY
+    return OWNER if name == SYSTEM_ROLE else _FIRST_OID + crc32(name.encode()) % _OID_RANGE
 
 
 def tables(access: Access) -> dict[str, Columns]:
@@ -55,7 +55,7 @@ def tables(access: Access) -> dict[str, Columns]:
                         role.name,
                         role.superuser,
                         role.login,
-                        role.superuser or Right.MANAGE_USERS in role.system,
+                        role.superuser or Privilege.MANAGE_USERS in role.system,
                         -1 if role.connection_limit is None else role.connection_limit,
                         role.valid_until,
                         [f"{name}={value}" for name, value in role.settings.items()] or None,
@@ -76,10 +76,11 @@ def tables(access: Access) -> dict[str, Columns]:
             _grants(access),
         ),
         "source_rights": columns(
-            "role:VARCHAR oid:UINTEGER schema_name:VARCHAR name:VARCHAR privileges:VARCHAR[]", _rights(access)
+            "role:VARCHAR oid:UINTEGER schema_name:VARCHAR name:VARCHAR privileges:VARCHAR[]",
+            _effective_privileges(access),
         ),
         **_of_rows_and_columns(access),
-        "source_anybody": columns("role:VARCHAR", [] if access.roles else [(ANYBODY,)]),
+        "source_anybody": columns("role:VARCHAR", [] if access.roles else [(ANY_ROLE,)]),
     }
 
 
@@ -103,7 +104,7 @@ def _of_rows_and_columns(access: Access) -> dict[str, Columns]:
 
 
 def _policy(table: Object, policy: Policy) -> Row:
-    letter = "*" if policy.command == ALL else _LETTERS[TableRight(policy.command)]
+    letter = "*" if policy.command == ALL else _LETTERS[TablePrivilege(policy.command)]
     oids = [0 if name == PUBLIC else role_oid(name) for name in policy.roles]
     using, check = (f"({sql})" if sql else None for sql in (policy.using, policy.check))
     oid = role_oid(" ".join((*table, policy.name)))
@@ -122,25 +123,27 @@ def _policy(table: Object, policy: Policy) -> Row:
 
 def _column_grants(access: Access) -> Iterator[Row]:
     for (kind, schema, name), granted in access.grants.items():
-        for role, rights in granted.items() if kind.startswith(COLUMN) else ():
+        for role, privileges in granted.items() if kind.startswith(COLUMN) else ():
             members = [one for one in access.roles if role in access.acting_as(one)]
-            item = _acl_item(access, (RELATION, schema, name), role, rights)
-            yield schema, name, kind.removeprefix(COLUMN), role, sorted(map(str, rights)), item, members
+            item = _acl_item(access, (RELATION, schema, name), role, privileges)
+            yield schema, name, kind.removeprefix(COLUMN), role, sorted(map(str, privileges)), item, members
 
 
-def _acl_item(access: Access, table: Object, role: str, rights: frozenset[TableRight]) -> str:
-    letters = "".join(letter for right, letter in _LETTERS.items() if right in rights)
+def _acl_item(access: Access, table: Object, role: str, privileges: frozenset[TablePrivilege]) -> str:
+    letters = "".join(letter for right, letter in _LETTERS.items() if right in privileges)
     return f"{'' if role == PUBLIC else role}={letters}/{access.owners.get(table, SYSTEM_ROLE)}"
 
 
-def _rights(access: Access) -> Iterator[Row]:
+def _effective_privileges(access: Access) -> Iterator[Row]:
     """Yield each role's privileges on each relation, including inherited ones."""
     targets = [target for target in {*access.grants, *access.owners} if target[0] == RELATION]
     for role in access.roles.values():
         for target in targets:
-            rights = sorted(right.value for right in TableRight if access.may_on(role.name, target, right))
-            if rights:
-                yield role.name, role_oid(role.name), target[1], target[2], rights
+            privileges = sorted(
+                right.value for right in TablePrivilege if access.may_on(role.name, target, right)
+            )
+            if privileges:
+                yield role.name, role_oid(role.name), target[1], target[2], privileges
 
 
 def _owners(access: Access) -> Iterator[Row]:
@@ -153,13 +156,13 @@ def _grants(access: Access) -> Iterator[Row]:
     for (kind, schema, name), granted in access.grants.items():
         if kind != RELATION:
             continue
-        for role, rights in granted.items():
+        for role, privileges in granted.items():
             yield (
                 schema,
                 name,
                 role,
-                sorted(map(str, rights)),
-                _acl_item(access, (kind, schema, name), role, rights),
+                sorted(map(str, privileges)),
+                _acl_item(access, (kind, schema, name), role, privileges),
             )
 
 

@@ -11,11 +11,11 @@ from ...parser.lexer import Kind, significant
 from ...parser.reader import Reader
 from ...types import Row, quote_string
 from ...version import __version__
-from .contents import ENUM_ARRAYS, HOME, INFORMATION_NAMESPACE, OWNER, SYSTEM_NAMESPACE, Contents
+from .contents import ENUM_ARRAYS, INFORMATION_NAMESPACE, OWNER, PUBLIC_SCHEMA, SYSTEM_NAMESPACE, Contents
 from .defaults import shown_default
 from .layout import SCHEMA as S
 from .layout import BuiltinType, builtin_types, relations
-from .types import array_of, told_type
+from .types import array_of, pg_type_and_modifier
 
 Columns = dict[str, tuple[str, list[Any]]]
 """This maps each column name of a table to its type and values."""
@@ -119,18 +119,18 @@ def types_of(used: Iterable[Row], enums: Iterable[Row]) -> Columns:
     by_oid = {known.oid: known for known in builtin_types()}
     by_labels = {f"ENUM({', '.join(map(quote_string, labels))})": oid for oid, labels in enums}
 
-    def row(told: str) -> Row:
-        element, dimensions = array_of(told)
+    def row(type_name: str) -> Row:
+        element, dimensions = array_of(type_name)
         enum = by_labels.get(element)
         if enum is not None and not dimensions:
-            return told, enum, 4, True, "i", "p", 0, -1, 0
+            return type_name, enum, 4, True, "i", "p", 0, -1, 0
         if enum is not None and len(dimensions) == 1:
-            return told, ENUM_ARRAYS + enum, -1, False, "i", "x", 0, -1, 1
-        kind, modifier = told_type(told)
+            return type_name, ENUM_ARRAYS + enum, -1, False, "i", "x", 0, -1, 1
+        kind, modifier = pg_type_and_modifier(type_name)
         known = by_oid[kind.oid]
         collation = _DEFAULT_COLLATION if known.category == "S" else 0
         return (
-            told,
+            type_name,
             known.oid,
             known.length,
             known.by_value,
@@ -144,7 +144,7 @@ def types_of(used: Iterable[Row], enums: Iterable[Row]) -> Columns:
     return columns(
         "told:VARCHAR oid:UINTEGER length:SMALLINT by_value:BOOLEAN alignment:VARCHAR storage:VARCHAR"
         " collation:UINTEGER modifier:INTEGER dimensions:INTEGER",
-        [row(str(told)) for (told,) in used if told is not None],
+        [row(str(type_name)) for (type_name,) in used if type_name is not None],
     )
 
 
@@ -195,7 +195,7 @@ SETTING_VALUES = (
     ("server_version_num", "150000"),
     ("server_encoding", "UTF8"),
     ("client_encoding", "UTF8"),
-    ("search_path", HOME),
+    ("search_path", PUBLIC_SCHEMA),
     ("standard_conforming_strings", "on"),
     ("integer_datetimes", "on"),
     ("datestyle", "ISO, MDY"),

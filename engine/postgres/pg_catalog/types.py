@@ -182,14 +182,14 @@ def pg_type(duckdb_type: str) -> PgType:
 
 
 @lru_cache(maxsize=4096)
-def told_type(told: str) -> tuple[PgType, int]:
+def pg_type_and_modifier(type_name: str) -> tuple[PgType, int]:
     """Return a column's PostgreSQL type and its modifier, which encodes the length and the like, or is -1.
 
     The argument is a DuckDB type, or a declared type as `duckraft.engine.parser.declared_types` writes it.
     """
-    found = _DECLARED.fullmatch(told)
+    found = _DECLARED.fullmatch(type_name)
     if found is None:
-        return pg_type(told), _numeric_modifier(told)
+        return pg_type(type_name), _numeric_modifier(type_name)
     scalar = _BY_NAME[found[1]]
     numbers = tuple(map(int, found[2].split(","))) if found[2] else ()
     modifier = -1 if not numbers else numbers[0] + (4 if scalar.oid in (BPCHAR, VARCHAR) else 0)

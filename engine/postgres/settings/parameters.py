@@ -75,7 +75,7 @@ def _strings(value: str, _name: str) -> str:
     return "on"
 
 
-_MEANING = (
+_EFFECTIVE = (
     Setting("client_encoding", "UTF8", Values("UTF8", _client_encoding), is_reported=True),
     Setting("DateStyle", "ISO, MDY", Values("ISO, MDY", _date_style), is_reported=True),
     Setting("standard_conforming_strings", "on", Values("on", _strings), is_reported=True),
@@ -151,7 +151,7 @@ _OFF_BY_DEFAULT = (
     "enable_partitionwise_join",
     "default_with_oids",
 )
-_KEPT = (
+_STORED_ONLY = (
     *(
         Setting(name, "on", boolean())
         for name in _ON_BY_DEFAULT
@@ -238,5 +238,5 @@ _KEPT = (
     _one_of("default_toast_compression", "pglz", "lz4"),
 )  # fmt: skip
 
-KNOWN = SESSION_SETTINGS | by_name(*_MEANING, *_FIXED, *_KEPT)
+KNOWN = SESSION_SETTINGS | by_name(*_EFFECTIVE, *_FIXED, *_STORED_ONLY)
 """These are all the settings of a PostgreSQL client, apart from DuckDB's."""

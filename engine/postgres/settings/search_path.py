@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from ...parser.search_path import MAIN, Place, SearchPath, names_in_path
+from ...parser.search_path import MAIN, PathEntry, SearchPath, names_in_path
 from ..client import ClientSession
 
 _PUBLIC, _USER = "public", "$user"
@@ -19,7 +19,7 @@ def names_of(value: str) -> list[tuple[str, ...]]:
     return [name for name in names_in_path(listed) if name[-1].lower() not in _ALWAYS]
 
 
-def take(session: ClientSession, value: str) -> SearchPath | None:
+def apply_search_path(session: ClientSession, value: str) -> SearchPath | None:
     """Apply a `search_path` to a session and return the path, or None for the default. Raises errors.Error."""
     names = names_of(value)
     path = None
@@ -27,7 +27,7 @@ def take(session: ClientSession, value: str) -> SearchPath | None:
         session.catch_up()
         public = _PUBLIC if session.context.gateway.has_schema(_PUBLIC) else MAIN
         meant = {_PUBLIC: public, _USER: session.context.client.user or _USER}
-        places = (Place("".join(name[-2:-1]), meant.get(name[-1].lower(), name[-1])) for name in names)
+        places = (PathEntry("".join(name[-2:-1]), meant.get(name[-1].lower(), name[-1])) for name in names)
         path = SearchPath(tuple(places), ends_in_main=False)
     session.use(path)
     return path

@@ -31,13 +31,13 @@ if TYPE_CHECKING:
 
 TIME_ZONE = "TimeZone"
 SEARCH_PATH = "search_path"
-OF_TRANSACTION = {
+TRANSACTION_SETTINGS = {
     "transaction_isolation": "SET TRANSACTION ISOLATION LEVEL {}",
     "transaction_read_only": "SET TRANSACTION {}",
 }
 """This maps the settings of the open transaction to the engine statements that change them."""
 _PATHS = frozenset({SEARCH_PATH, "schema", "current_schema"})
-OF_DUCKDB = (LOCAL_SETTINGS - _PATHS) | {
+DUCKDB_SETTINGS = (LOCAL_SETTINGS - _PATHS) | {
     "binary_as_string",
     "disable_timestamptz_casts",
     "preserve_insertion_order",
@@ -62,7 +62,7 @@ def time_zone(gateway: Gateway, value: str) -> str:
     does.
     """
     if not _zones:
-        with gateway.asking(about_rows=False) as connection:
+        with gateway.internal_connection(about_rows=False) as connection:
             found = duck.rows(connection, "SELECT name FROM pg_timezone_names()")
         _zones.update((name.lower(), name) for (name,) in found)
     known = _zones.get(value.strip().lower())
@@ -116,7 +116,9 @@ class SessionSettings:
         """This is the path derived from `search_path`. DuckDB's USE can give the session a different one."""
         self._start = {name.lower(): self._checked(name, value) for name, value in start.items()}
         self._values.update(self._start)
-        self._waiting.update((name, value) for name, value in self._start.items() if self._is_engines(name))
+        self._waiting.update(
+            (name, value) for name, value in self._start.items() if self._is_engine_setting(name)
+        )
 
     @property
     def _is_standby(self) -> bool:
@@ -125,7 +127,7 @@ class SessionSettings:
     def knows(self, name: str) -> bool:
         """Return whether this class handles a setting. All others are left to DuckDB."""
         folded = name.lower()
-        if folded in KNOWN or folded in OF_TRANSACTION or folded in OF_DUCKDB:
+        if folded in KNOWN or folded in TRANSACTION_SETTINGS or folded in DUCKDB_SETTINGS:
             return True
         return folded in ("timezone", SEARCH_PATH) or "." in name
 
@@ -134,7 +136,7 @@ class SessionSettings:
         folded = name.lower()
         if folded in (_IN_STANDBY, "transaction_read_only") and self._is_standby:
             return "on"  # Drivers read these settings to find the primary among several hosts.
-        if folded in OF_TRANSACTION:
+        if folded in TRANSACTION_SETTINGS:
             return self._of_transaction(folded)
         if is_security_setting(folded) and folded not in self._waiting:
             return self._session().context.security.get(folded)
@@ -221,20 +223,20 @@ class SessionSettings:
         }  # fmt: skip
         return [(name, self.get(name) or "") for name in sorted(names, key=str.lower)]
 
-    def tell_session(self, session: ClientSession) -> None:
+    def apply_to_session(self, session: ClientSession) -> None:
         """Apply the pending settings to a newly created session. Raises errors.Error."""
         waiting, self._waiting = self._waiting, {}
         for name, value in waiting.items():
-            self._tell(session, name, value)
+            self._apply(session, name, value)
 
-    def _tell(self, session: ClientSession, folded: str, value: str) -> None:
+    def _apply(self, session: ClientSession, folded: str, value: str) -> None:
         if folded == SEARCH_PATH:
-            self._path = search_path.take(session, value)
+            self._path = search_path.apply_search_path(session, value)
         elif is_security_setting(folded):
             session.context.security.assign(folded, value)
         else:
             session.execute(
-                f"SET {'SESSION ' if folded in OF_DUCKDB else ''}{folded} = {quote_string(value)}"
+                f"SET {'SESSION ' if folded in DUCKDB_SETTINGS else ''}{folded} = {quote_string(value)}"
             )
 
     def _own(self, folded: str) -> str:
@@ -245,8 +247,8 @@ class SessionSettings:
     def _default(self, folded: str) -> str:
         if folded in KNOWN:
             return KNOWN[folded].default
-        if folded in OF_DUCKDB:
-            with self._gateway.asking(about_rows=False) as connection:
+        if folded in DUCKDB_SETTINGS:
+            with self._gateway.internal_connection(about_rows=False) as connection:
                 asked = "SELECT CAST(system.main.current_setting(?) AS VARCHAR)"
                 return str(duck.rows(connection, asked, [folded])[0][0])
         return _DEFAULT_PATH if folded == SEARCH_PATH else ""
@@ -272,7 +274,7 @@ class SessionSettings:
             return KNOWN[folded].checked(value)
         if folded == SEARCH_PATH:
             search_path.names_of(value)
-        elif "." not in folded and folded not in OF_DUCKDB:
+        elif "." not in folded and folded not in DUCKDB_SETTINGS:
             raise ProgrammingError(f'unrecognized configuration parameter "{name}"', sqlstate="42704")
         return value
 
@@ -291,18 +293,18 @@ class SessionSettings:
         self._put(folded, value)
 
     def _put(self, folded: str, value: str) -> None:
-        if self._is_engines(folded):
-            self._tell(self._session(), folded, value)
+        if self._is_engine_setting(folded):
+            self._apply(self._session(), folded, value)
         changed = self._values.get(folded) != value
         self._values[folded] = value
         name = TIME_ZONE if folded == "timezone" else folded
         if changed and (name == TIME_ZONE or (folded in KNOWN and KNOWN[folded].is_reported)):
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
-    def _is_engines(self, folded: str) -> bool:
+    def _is_engine_setting(self, folded: str) -> bool:
         return (
             folded in SESSION_SETTINGS
-            or folded in OF_DUCKDB
+            or folded in DUCKDB_SETTINGS
             or folded == SEARCH_PATH
             or is_security_setting(folded)
         )

@@ -13,7 +13,7 @@ from ...parser.lexer import Kind, Lexeme
 from ...parser.words import Words
 from ...types import Column, Parameters, quote_identifier, quote_string
 from ..statement import Statement, refuse_parameters
-from .session_values import OF_DUCKDB, OF_TRANSACTION, SEARCH_PATH, TIME_ZONE, ConfiguredClient
+from .session_values import DUCKDB_SETTINGS, SEARCH_PATH, TIME_ZONE, TRANSACTION_SETTINGS, ConfiguredClient
 
 _ENGINES_SCOPES = ("GLOBAL", "VARIABLE")
 _SET_USAGE = "SET [SESSION | LOCAL] name = value"
@@ -100,7 +100,7 @@ def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
     if not (words.take("=") or words.take("TO")):
         return None
     folded = name.lower()
-    if folded in OF_TRANSACTION:
+    if folded in TRANSACTION_SETTINGS:
         return _set_transaction(state, folded, _values(words))
     if not state.settings.knows(name):
         return None
@@ -111,11 +111,11 @@ def find_set(state: ConfiguredClient, sql: str) -> Statement | None:
 
 
 def find_pragma(state: ConfiguredClient, sql: str) -> Statement | None:
-    """Parse a PRAGMA that assigns one of `OF_DUCKDB` as a SET. Return None for any other."""
+    """Parse a PRAGMA that assigns one of `DUCKDB_SETTINGS` as a SET. Return None for any other."""
     words = Words(sql, "PRAGMA name = value")
     words.expect("PRAGMA")
     name = words.name() if words.next is not None and words.next.kind is Kind.WORD else ""
-    if name.lower() not in OF_DUCKDB or not words.take("="):
+    if name.lower() not in DUCKDB_SETTINGS or not words.take("="):
         return None
     return _set(state, name, _values(words), local=False)
 
@@ -173,7 +173,7 @@ def set_value(state: ConfiguredClient, name: str, value: str | None, *, local: b
     values = None if value is None else [value]
     if name.lower() == "session_authorization":
         _check_user(state, values)
-    elif name.lower() in OF_TRANSACTION:
+    elif name.lower() in TRANSACTION_SETTINGS:
         _set_transaction(state, name.lower(), values).run()
     elif state.settings.knows(name):
         _set(state, name, values, local=local).run()
@@ -225,7 +225,7 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
     value = ", ".join(values or [])
     if name == "transaction_read_only":
         value = "READ ONLY" if value.lower() in ("on", "true", "yes", "1") else "READ WRITE"
-    text = OF_TRANSACTION[name].format(value)
+    text = TRANSACTION_SETTINGS[name].format(value)
     return Change("SET", lambda: state.session.execute(text).close())
 
 

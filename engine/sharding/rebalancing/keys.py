@@ -19,22 +19,22 @@ _SIDE_LEAST = 0.15
 
 
 @dataclass(frozen=True, slots=True)
-class Cut:
+class SplitPoint:
     """This is a split point. `values` is the upper part's lowest key as SQL, and `load` is that part's load."""
 
     values: str
     load: float
 
 
-def best_cut(keys: Sequence[Key], wanted: float) -> Cut | None:
+def best_split(keys: Sequence[Key], wanted: float) -> SplitPoint | None:
     """Return the split of a shard's sorted keys that moves closest to the `wanted` load, or None if none helps."""
     earlier, later = sum(key.earlier for key in keys), sum(key.later for key in keys)
     if len(keys) < _KEYS_LEAST and not all(key.earlier and key.later for key in keys):
         return None
     cuts = [
-        Cut(values, above_earlier + above_later)
+        SplitPoint(values, above_earlier + above_later)
         for values, above_earlier, above_later in _above_each(keys)
-        if _parts(above_earlier, earlier) and _parts(above_later, later)
+        if _divides_load(above_earlier, earlier) and _divides_load(above_later, later)
     ]
     return min(cuts, key=lambda cut: abs(cut.load - wanted), default=None)
 
@@ -49,7 +49,7 @@ def middle_key(keys: Sequence[Key]) -> str | None:
     return None
 
 
-def ruling_key(keys: Sequence[Key], load: float) -> Key | None:
+def hot_key(keys: Sequence[Key], load: float) -> Key | None:
     """Return the key that has more than half of `load`, if any."""
     return next((key for key in keys if key.load > load / 2), None)
 
@@ -63,5 +63,5 @@ def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
             yield key.values, earlier, later
 
 
-def _parts(above: float, whole: float) -> bool:
+def _divides_load(above: float, whole: float) -> bool:
     return whole > 0 and _SIDE_LEAST <= above / whole <= 1 - _SIDE_LEAST

@@ -26,7 +26,7 @@ def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice
         leaving.sort(key=lambda node: state.node(node) is not None)
         why = ", ".join(f"{node} {'is drained' if state.node(node) else 'was removed'}" for node in leaving)
         nodes, taken = [node for node in group.nodes if node not in leaving], list[str]()
-        while len(taken) < len(leaving) and (takers := _takers(state, group, nodes)):
+        while len(taken) < len(leaving) and (takers := _candidate_nodes(state, group, nodes)):
             taken.append(takers[0].name)
             nodes.append(takers[0].name)
         if not taken:
@@ -40,16 +40,16 @@ def for_leaving_nodes(state: State, emptied: Collection[str]) -> Iterator[Advice
 
 def can_be_replaced(state: State, group: Group) -> bool:
     """Return whether some node could replace a member of the group."""
-    return bool(_takers(state, group, ()))
+    return bool(_candidate_nodes(state, group, ()))
 
 
 def for_zones(state: State) -> Iterator[Advice]:
     """Advise moving a replica from a zone with several of its group to a zone with none."""
-    kept = _kept(state)
+    hosted = _hosted_counts(state)
     for group in _settled(state):
-        for giver in sorted(group.nodes, key=lambda node: (-kept[node], node == group.primary)):
+        for giver in sorted(group.nodes, key=lambda node: (-hosted[node], node == group.primary)):
             others = [node for node in group.nodes if node != giver]
-            taker = next((node for node in _takers(state, group, others) if node.zone), None)
+            taker = next((node for node in _candidate_nodes(state, group, others) if node.zone), None)
             if taker is not None and _zones(state, [*others, taker.name]) > _zones(state, group.nodes):
                 zones = counted(_zones(state, group.nodes), "zone")
                 why = f"its {len(group.nodes)} replicas are in {zones}, and none is in {taker.zone}"
@@ -62,28 +62,28 @@ def for_zones(state: State) -> Iterator[Advice]:
 
 def for_evenness(state: State) -> Iterator[Advice]:
     """Advise moving a replica to a node with fewer groups, or else adding nodes to the unused ones."""
-    kept, replicas = _kept(state), state.limits.replicas
-    free = [node.name for node in state.nodes if not node.is_drained and not kept[node.name]]
+    hosted, replicas = _hosted_counts(state), state.limits.replicas
+    free = [node.name for node in state.nodes if not node.is_drained and not hosted[node.name]]
     if not state.groups or (replicas is not None and len(free) >= replicas):
         return  # The unused nodes are about to form a group.
     moves = [
         (group, giver, taker)
         for group in _settled(state)
         for giver in group.nodes
-        for taker in _takers(state, group, [node for node in group.nodes if node != giver])
-        if kept[giver] > kept[taker.name] + 1 and _is_no_worse(state, group, giver, taker.name)
+        for taker in _candidate_nodes(state, group, [node for node in group.nodes if node != giver])
+        if hosted[giver] > hosted[taker.name] + 1 and _is_no_worse(state, group, giver, taker.name)
     ]
 
     def rank(move: tuple[Group, str, Node]) -> tuple[bool, int, bool, int]:
         group, giver, taker = move
-        gap = kept[giver] - kept[taker.name]
+        gap = hosted[giver] - hosted[taker.name]
         return not group.is_formed, -gap, giver == group.primary, state.bytes_in(group.name)
 
     if moves:
         group, giver, taker = min(moves, key=rank)
         nodes = [*(node for node in group.nodes if node != giver), taker.name]
         what = f"replace {giver} with {taker.name}"
-        why = f"{giver} hosts {kept[giver]} groups, {taker.name} hosts {kept[taker.name] or 'none'}"
+        why = f"{giver} hosts {hosted[giver]} groups, {taker.name} hosts {hosted[taker.name] or 'none'}"
         yield _moving(Kind.UNEVEN, group, nodes, what, why, is_automatic=group.is_formed)
     elif free and replicas is not None:
         what = f"add {counted(replicas - len(free), 'node')}: a new group needs {replicas} unused nodes"
@@ -107,20 +107,20 @@ def _settled(state: State) -> list[Group]:
     return [group for group in state.groups if group.is_whole and all(map(state.stays, group.nodes))]
 
 
-def _kept(state: State) -> Counter[str]:
+def _hosted_counts(state: State) -> Counter[str]:
     """Return how many groups each node hosts."""
     return Counter(node for group in state.groups for node in group.nodes)
 
 
-def _takers(state: State, group: Group, beside: Sequence[str]) -> list[Node]:
+def _candidate_nodes(state: State, group: Group, peers: Sequence[str]) -> list[Node]:
     """Return the nodes that could host a group with the given ones, ranked by zones, hosted groups and load."""
-    kept, size = _kept(state), state.bytes_in(group.name)
+    hosted, size = _hosted_counts(state), state.bytes_in(group.name)
     able = [
         node
         for node in state.nodes
-        if node.can_take and node.name not in (*group.nodes, *beside) and node.has_room(size)
+        if node.can_take and node.name not in (*group.nodes, *peers) and node.has_disk_space(size)
     ]
-    return sorted(able, key=lambda node: (-_zones(state, [*beside, node.name]), kept[node.name], node.load))
+    return sorted(able, key=lambda node: (-_zones(state, [*peers, node.name]), hosted[node.name], node.load))
 
 
 def _zones(state: State, nodes: Collection[str]) -> int:

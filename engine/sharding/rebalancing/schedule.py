@@ -13,13 +13,13 @@ from collections.abc import Sequence
 
 from .advice import Advice, Kind
 
-_LASTS, _RESTS = 2, 5
+_BUSY_INTERVALS, _COOLDOWN_INTERVALS = 2, 5
 """A load must persist for the first number of intervals, and a moved table cools down for the second."""
 _AGAIN_S, _AGAIN_MOST_S = 2.0, 3600.0
 _OF_SHARDS = frozenset({Kind.BUSY, Kind.LARGE})
 
 
-class Patience:
+class AdviceScheduler:
     """This class tracks cooldowns and backoffs. It is not thread-safe, and all times must come from one clock."""
 
     def __init__(self) -> None:
@@ -34,7 +34,9 @@ class Patience:
         busy = (one.about for one in advised if one.kind is Kind.BUSY)
         self._busy_since_s = {about: self._busy_since_s.get(about, now_s) for about in busy}
         self._moved_at_s = {
-            table: at_s for table, at_s in self._moved_at_s.items() if now_s - at_s < _RESTS * interval_s
+            table: at_s
+            for table, at_s in self._moved_at_s.items()
+            if now_s - at_s < _COOLDOWN_INTERVALS * interval_s
         }
         still = set(map(_identity, advised))
         self._tried = {identity: tried for identity, tried in self._tried.items() if identity in still}
@@ -53,7 +55,10 @@ class Patience:
         ended_s, wait_s = self._tried.get(_identity(advice), (now_s, 0.0))
         if now_s < ended_s + wait_s or (advice.kind in _OF_SHARDS and advice.table in self._moved_at_s):
             return False
-        return advice.kind is not Kind.BUSY or now_s - self._busy_since_s[advice.about] >= _LASTS * interval_s
+        return (
+            advice.kind is not Kind.BUSY
+            or now_s - self._busy_since_s[advice.about] >= _BUSY_INTERVALS * interval_s
+        )
 
 
 def _identity(advice: Advice) -> tuple[Kind, str, str]:

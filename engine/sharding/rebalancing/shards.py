@@ -13,13 +13,13 @@ from collections.abc import Iterator
 
 from ...lazy import dataclass
 from .advice import Advice, Kind, load_text, named, size_text
-from .keys import best_cut, ruling_key
+from .keys import best_split, hot_key
 from .shares import spare_groups
 from .state import HOME, Group, Shard, State, Table
 
 _GAIN = 0.8
 """After a move, the fuller of the two groups may have at most this share of what the source has now."""
-_STANDS_OUT = 1.5
+_SKEW_FACTOR = 1.5
 """A shard is skewed if it exceeds its table's mean by this factor."""
 _FOR_LOAD_MOST, _FOR_SIZE_MOST = 16, 1024
 """These limit the shards of a table that is not distributed. They share a process, so more take no more load."""
@@ -64,18 +64,22 @@ def about(table: Table, shard: Shard) -> str:
 
 
 def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> Advice:
-    step = _at_home(kind, table, shard) if shard.group == HOME else _over_groups(state, kind, table, shard)
+    step = (
+        _for_local_table(kind, table, shard)
+        if shard.group == HOME
+        else _for_distributed_table(state, kind, table, shard)
+    )
     if table.beside:
         why = f"with {', '.join(table.beside)}: {why}"
     is_automatic = bool(step.statement) and not table.is_changing
     return Advice(kind, about(table, shard), step.what, why, step.statement, is_automatic, table.name)
 
 
-def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
+def _for_local_table(kind: Kind, table: Table, shard: Shard) -> _Step:
     """Return the remedy for a shard of a table that is not distributed."""
     count, is_busy = len(table.shards), kind is Kind.BUSY
-    figures = [one.load if is_busy else one.bytes for one in table.shards]
-    stands_out = figures[shard.number] > _STANDS_OUT * sum(figures) / count
+    amounts = [one.load if is_busy else one.bytes for one in table.shards]
+    stands_out = amounts[shard.number] > _SKEW_FACTOR * sum(amounts) / count
     after = count + 1 if table.kind == "range" else 2 * count
     if is_busy and (step := _for_keys(table, shard)) is not None:
         return step
@@ -84,7 +88,7 @@ def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
     if table.kind == "range":
         if not is_busy:
             return _Step("split it in the middle", f"SPLIT SHARD {shard.number} OF {table.name}")
-        if (cut := best_cut(shard.keys, shard.load / 2)) is not None:
+        if (cut := best_split(shard.keys, shard.load / 2)) is not None:
             return _Step(
                 f"split it at {cut.values}", f"SPLIT SHARD {shard.number} OF {table.name} AT ({cut.values})"
             )
@@ -99,22 +103,22 @@ def _at_home(kind: Kind, table: Table, shard: Shard) -> _Step:
 
 def _for_keys(table: Table, shard: Shard) -> _Step | None:
     """Return a remedy if the access pattern makes splitting useless, or else None."""
-    if (key := ruling_key(shard.keys, shard.load)) is not None:
+    if (key := hot_key(shard.keys, shard.load)) is not None:
         return _Step(
             f"reduce traffic to the hot key {key.values}: it has {key.load / shard.load:.0%} of the load and "
             "cannot be split"
         )
     is_keyed = sum(key.load for key in shard.keys) > shard.load / 2
-    if table.kind == "range" and is_keyed and best_cut(shard.keys, shard.load / 2) is None:
+    if table.kind == "range" and is_keyed and best_split(shard.keys, shard.load / 2) is None:
         return _Step("shard the table by hash: the hot range keeps moving, so a split would not help")
     return None
 
 
-def _over_groups(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
+def _for_distributed_table(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
     figure_of = state.load_in if kind is Kind.BUSY else state.bytes_in
     here = figure_of(shard.group)
     for taker in sorted(
-        _takers(state, table, shard), key=lambda one: _burden(state, one, figure_of(one.name))
+        _target_groups(state, table, shard), key=lambda one: _burden(state, one, figure_of(one.name))
     ):
         there = figure_of(taker.name)
         options = [
@@ -138,7 +142,7 @@ def _burden(state: State, group: Group, figure: float) -> tuple[float, float]:
     return figure, 0.0 if primary is None else primary.load
 
 
-def _takers(state: State, table: Table, shard: Shard) -> list[Group]:
+def _target_groups(state: State, table: Table, shard: Shard) -> list[Group]:
     """Return the groups to which a shard's rows may move."""
     spare = spare_groups(state)
     return [
@@ -157,7 +161,7 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
     of = f"SHARD {shard.number} OF {table.name}"
     half = shard.bytes // 2
     if table.kind == "range" and kind is Kind.BUSY:
-        if (cut := best_cut(shard.keys, wanted)) is not None:
+        if (cut := best_split(shard.keys, wanted)) is not None:
             what = f"split it at {cut.values} and move the upper part ({load_text(cut.load)})"
             yield _Piece(what, f"SPLIT {of} AT ({cut.values})", half, cut.load)
     elif table.kind == "range":
@@ -166,7 +170,7 @@ def _pieces(kind: Kind, table: Table, shard: Shard, wanted: float) -> Iterator[_
     elif (
         table.kind in _HASHED
         and shard.parts > 1
-        and (kind is Kind.LARGE or not ruling_key(shard.keys, shard.load))
+        and (kind is Kind.LARGE or not hot_key(shard.keys, shard.load))
     ):
         yield _Piece("move half of it", f"SPLIT {of}", half, shard.load / 2)
     if table.kind not in _HASHED and not table.is_pinned:  # Others would be respread or lose a group.
@@ -180,4 +184,4 @@ def _can_take(state: State, kind: Kind, table: Table, taker: Group, piece: _Piec
         is_within = has.bytes + piece.bytes <= state.limits.shard_bytes or not has.bytes
     else:
         is_within = has.load + piece.load <= state.limits.shard_load or not has.load
-    return is_within and state.has_room(taker, piece.bytes)
+    return is_within and state.has_disk_space(taker, piece.bytes)

@@ -54,7 +54,7 @@ def for_spare_groups(state: State) -> Iterator[Advice]:
             if twin is not None:
                 statement = f"MOVE SHARD {shard.number} OF {table.name} TO GROUP {named(twin.name)}"
             what = f"move its {size_text(shard.bytes)} of {table.name} to {', '.join(one.name for one in takers)}"
-            fits = all(state.has_room(one, shard.bytes // len(takers)) for one in takers)
+            fits = all(state.has_disk_space(one, shard.bytes // len(takers)) for one in takers)
             reason = why if fits else f"{why}; the target disks do not have enough space yet"
             is_automatic = can_move and fits and not table.is_changing
             yield Advice(Kind.SPARE, about, what, reason, statement, is_automatic, table.name)
@@ -76,7 +76,7 @@ def for_shares(state: State) -> Iterator[Advice]:
         size = sum(shard.bytes for shard in table.shards)
         names = ", ".join(group.name for group in lacking)
         why = f"its {size_text(size)} are on {', '.join(table.groups) or 'all nodes'}"
-        fits = all(state.has_room(group, size // len(groups)) for group in lacking)
+        fits = all(state.has_disk_space(group, size // len(groups)) for group in lacking)
         is_automatic = fits and all(group.is_whole for group in groups) and not table.is_changing
         about, statement = f"table {table.name}", f"REBALANCE {table.name}"
         yield Advice(Kind.SHARE, about, f"extend it to {names}", why, statement, is_automatic, table.name)

@@ -11,7 +11,7 @@ from ...lazy import dataclass
 HOME = ""
 """This stands for the metadata group, whose shards all nodes have."""
 
-_KEPT_FREE = 0.01
+_MIN_FREE_SHARE = 0.01
 """A disk counts as full when less than this share of it is free."""
 
 
@@ -48,9 +48,11 @@ class Node:
         """Return whether the node may receive more replicas."""
         return self.is_present and not self.is_drained
 
-    def has_room(self, size: int) -> bool:
+    def has_disk_space(self, size: int) -> bool:
         """Return whether `size` bytes of rows, and the log that transfers them, fit on the disk."""
-        return self.free_bytes is None or self.free_bytes - 2 * size > _KEPT_FREE * (self.disk_bytes or 0)
+        return self.free_bytes is None or self.free_bytes - 2 * size > _MIN_FREE_SHARE * (
+            self.disk_bytes or 0
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,6 +171,6 @@ class State:
         """Return the total load of a group's shards."""
         return sum(shard.load for shard in self.shards_in(group))
 
-    def has_room(self, group: Group, size: int) -> bool:
+    def has_disk_space(self, group: Group, size: int) -> bool:
         """Return whether `size` bytes of rows fit on every node of a group."""
-        return all(node.has_room(size) for node in self.nodes if node.name in group.nodes)
+        return all(node.has_disk_space(size) for node in self.nodes if node.name in group.nodes)

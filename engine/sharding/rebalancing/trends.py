@@ -17,7 +17,7 @@ SPAN_LEAST_S = 600.0
 _SPAN_MOST_S = 86_400.0
 _APART_S = 60.0
 _POINTS_LEAST, _POINTS_MOST = 3, 48
-_NEAR_A_LINE = 0.9
+_MIN_CORRELATION = 0.9
 """A trend needs at least this correlation. A single step in the middle gives 0.87."""
 
 
@@ -27,14 +27,14 @@ class History:
     def __init__(self) -> None:
         self._points: dict[str, list[Point]] = {}
 
-    def note(self, at_s: float, figures: Mapping[str, float | None]) -> None:
+    def note(self, at_s: float, values: Mapping[str, float | None]) -> None:
         """Record the values of all current metrics, with None for one that could not be measured."""
-        self._points = {name: self._points.get(name, []) for name in figures}
-        for name, figure in figures.items():
+        self._points = {name: self._points.get(name, []) for name in values}
+        for name, value in values.items():
             points = self._points[name]
-            if figure is not None and (not points or at_s - points[-1][0] >= _APART_S):
+            if value is not None and (not points or at_s - points[-1][0] >= _APART_S):
                 points[:] = [point for point in points if at_s - point[0] <= _SPAN_MOST_S]
-                points.append((at_s, figure))
+                points.append((at_s, value))
                 if len(points) > _POINTS_MOST:
                     # Drop the point whose neighbors are closest, so that the rest stay evenly spaced.
                     del points[
@@ -51,9 +51,9 @@ def trend(points: Sequence[Point]) -> float | None:
     """Return the slope of the points, or None if they are too few or not nearly linear."""
     if len(points) < _POINTS_LEAST or points[-1][0] - points[0][0] < SPAN_LEAST_S:
         return None
-    moments, figures = [at_s for at_s, _ in points], [figure for _, figure in points]
-    if min(figures) == max(figures):
+    times, values = [at_s for at_s, _ in points], [value for _, value in points]
+    if min(values) == max(values):
         return 0.0
-    if abs(correlation(moments, figures)) < _NEAR_A_LINE:
+    if abs(correlation(times, values)) < _MIN_CORRELATION:
         return None
-    return linear_regression(moments, figures).slope
+    return linear_regression(times, values).slope

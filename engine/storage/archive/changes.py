@@ -1,7 +1,7 @@
 """This module reads a timeline's WAL as complete transactions and catalog changes, in order and once each.
 
 A gap in the WAL raises an error and is never skipped. The operations of large transactions are spilled to files until
-their commit record is read. `backup/replaying.py` executes the operations, and `catalog/store.py` parses the catalogs.
+their commit record is read. `backup/replay.py` executes the operations, and `catalog/store.py` parses the catalogs.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from .. import operations
 from ..directory import file_error
 from ..operations import Operation
 from .records import Kind, Record, decode
-from .timeline import Segment, Timeline, shown
+from .timeline import Segment, Timeline, format_time
 
 _MEMORY_BYTES = 4 << 20
 """At most this much of a transaction is buffered in memory."""
@@ -46,7 +46,7 @@ class Parts:
         for shard, data in parts:
             if data:
                 is_small = self.size_bytes + len(data) <= _MEMORY_BYTES
-                self._parts.append((shard, data if is_small else self._put_aside(data)))
+                self._parts.append((shard, data if is_small else self._spill(data)))
                 self.size_bytes += len(data)
 
     def __iter__(self) -> Iterator[tuple[int, bytes]]:
@@ -66,7 +66,7 @@ class Parts:
         *earlier, last = (part for number, part in self._parts if number == shard)
         return map(self._fetch, earlier), self._fetch(last)
 
-    def _put_aside(self, data: bytes) -> range:
+    def _spill(self, data: bytes) -> range:
         try:
             if self._file is None:
                 self._file, name = tempfile.mkstemp(dir=self._scratch)
@@ -163,13 +163,13 @@ class Changes:
         `until` is called before each segment, and ends the iteration by returning true.
         """
         if not self._ahead:
-            self._list(anew=self._newest is None)
+            self._list(from_scratch=self._newest is None)
         while self._ahead and not (until is not None and until()):
             interruption.check()
             segment = self._ahead[0]
             if segment.after > self.position:
-                self._list(anew=True)  # The missing segment may have arrived during the last listing.
-                self._check_goes_on()
+                self._list(from_scratch=True)  # The missing segment may have arrived during the last listing.
+                self._check_no_gap()
                 continue
             if segment.last > self.position and not self._records:
                 key = self._timeline.key(segment)
@@ -193,23 +193,23 @@ class Changes:
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _list(self, *, anew: bool) -> None:
-        if anew or self._newest is None:
+    def _list(self, *, from_scratch: bool) -> None:
+        if from_scratch or self._newest is None:
             self._ahead = deque(self._timeline.segments(self.position))
         else:
             self._ahead = deque(self._timeline.newer_than(self._newest))
         self._newest = max(self._ahead, key=lambda one: one.name, default=self._newest)
 
-    def _check_goes_on(self) -> None:
+    def _check_no_gap(self) -> None:
         following = next((one for one in self._ahead if one.last > self.position), None)
         if following is None or following.after <= self.position:
             return
         time_us = max(self.until_us, self._time_us)
-        when = f" ({shown(time_us)})" if time_us else ""
+        when = f" ({format_time(time_us)})" if time_us else ""
         raise LogDamagedError(
             f'the WAL in the archive "{self._timeline.objects.location}" has a gap after position '
             f"{self.position}{when}",
-            detail=f"The WAL resumes after position {following.after}, at about {shown(following.until_us)}.",
+            detail=f"The WAL resumes after position {following.after}, at about {format_time(following.until_us)}.",
             hint="That part has expired or was never archived. Choose a time before the gap or after the next "
             "base backup. See SHOW BACKUPS.",
         )

@@ -38,6 +38,6 @@ class Coverage:
         """Return whether all positions after `after`, up to and including `last`, are archived."""
         return any(begin <= after and last <= end for begin, end in self.spans)
 
-    def goes_on_from(self, position: int) -> bool:
+    def is_contiguous_from(self, position: int) -> bool:
         """Return whether the archived WAL has no gap after `position`."""
         return bool(self.spans) and self.spans[-1][0] <= position

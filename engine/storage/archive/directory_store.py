@@ -37,15 +37,15 @@ class DirectoryStore:
         self._sweep_at = 0.0
 
     def create(self) -> None:
-        with self._failing("cannot create", ""):
+        with self._translate_errors("cannot create", ""):
             _make_folder(self._root, Path(self._root.anchor))
             write_durably(self._root / MARK, b"", 0o600)
             sync_directory(self._root)
 
     def write(self, key: str, content: bytes) -> None:
         path, new = self._root / key, self._root / _INCOMING / uuid.uuid4().hex
-        with self._failing("cannot write", key):
-            self._check_is_there()
+        with self._translate_errors("cannot write", key):
+            self._check_marker()
             new.parent.mkdir(0o700, exist_ok=True)
             self._sweep()
             try:
@@ -60,33 +60,36 @@ class DirectoryStore:
             sync_directory(path.parent)
 
     def read(self, key: str) -> bytes | None:
-        with self._failing("cannot read", key):
+        with self._translate_errors("cannot read", key):
             with suppress(FileNotFoundError, NotADirectoryError, IsADirectoryError):
                 return (self._root / key).read_bytes()
-            self._check_is_there()
+            self._check_marker()
             return None
 
     def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:  # noqa: ARG002  (all are)
         names: list[str] = []
-        with self._failing("cannot list", folder):
+        with self._translate_errors("cannot list", folder):
             with suppress(FileNotFoundError, NotADirectoryError), os.scandir(self._root / folder) as entries:
                 names = [entry.name for entry in entries]
             if not names:
-                self._check_is_there()
+                self._check_marker()
         return [name for name in names if name > after and (folder or name != MARK)]
 
     def delete(self, keys: Sequence[str]) -> None:
-        with self._failing("cannot delete in", ""):
-            self._check_is_there()
+        with self._translate_errors("cannot delete in", ""):
+            self._check_marker()
         folders = set()
         for key in keys:
             path = self._root / key
-            with self._failing("cannot delete", key), suppress(FileNotFoundError, NotADirectoryError):
+            with (
+                self._translate_errors("cannot delete", key),
+                suppress(FileNotFoundError, NotADirectoryError),
+            ):
                 is_folder = path.is_dir()  # A crash may have left an empty folder.
                 folders.add(path if is_folder else path.parent)
                 if not is_folder:
                     path.unlink()
-        with self._failing("cannot delete in", ""), self._folders:
+        with self._translate_errors("cannot delete in", ""), self._folders:
             for folder in folders:
                 sync_directory(self._prune(folder))
 
@@ -111,7 +114,7 @@ class DirectoryStore:
                 if path.stat().st_mtime < time.time() - _ABANDONED_S:
                     path.unlink()
 
-    def _check_is_there(self) -> None:
+    def _check_marker(self) -> None:
         if not (self._root / MARK).exists():
             problem = f'it has no file "{MARK}"' if self._root.is_dir() else "the directory does not exist"
             raise OperationalError(
@@ -122,7 +125,7 @@ class DirectoryStore:
             )
 
     @contextmanager
-    def _failing(self, what: str, key: str) -> Iterator[None]:
+    def _translate_errors(self, what: str, key: str) -> Iterator[None]:
         try:
             yield
         except OSError as error:

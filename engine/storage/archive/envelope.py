@@ -35,7 +35,7 @@ _PLAIN = bytes(8)
 _NONCE_BYTES = 12
 _TAG_BYTES = 16
 _SECRET_BYTES = range(32, 4097)
-_MAKE_ONE = (
+_CREATE_KEY_HINT = (
     "Create one with: openssl rand -hex 32 > FILE. Keep a copy elsewhere: nothing can be restored without it."
 )
 
@@ -71,7 +71,7 @@ class Secret:
             raise OperationalError(
                 f'the archive\'s key file "{path}" must have {_SECRET_BYTES[0]} to {_SECRET_BYTES[-1]} random bytes',
                 sqlstate="F0000",
-                hint=_MAKE_ONE,
+                hint=_CREATE_KEY_HINT,
             )
         fingerprint = hmac.digest(secret, b"duckraft archive fingerprint", "sha256")[: len(_PLAIN)]
         return cls(path, fingerprint, hmac.digest(secret, b"duckraft archive encryption", "sha256"))

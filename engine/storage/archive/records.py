@@ -45,8 +45,8 @@ It is a plain tuple because one is built per commit, by a thread that committing
 
 
 @dataclass(frozen=True, slots=True)
-class Stretch:
-    """A `Stretch` holds the WAL records at the positions (`after`, `last`].
+class WalRange:
+    """A `WalRange` holds the WAL records at the positions (`after`, `last`].
 
     Every commit acknowledged before `until_us` is at or before `last`.
     """

@@ -42,7 +42,7 @@ def expire(timeline: Timeline, retention_s: float, now_us: int) -> None:
     bases = {id_: _readable(timeline, id_) for id_ in timeline.base_ids()}
     newest_first = [base for base in reversed(bases.values()) if base is not None]
     oldest = next(
-        (base for base in newest_first if base.end_us <= horizon_us and _is_whole(timeline, base)), None
+        (base for base in newest_first if base.end_us <= horizon_us and _is_complete(timeline, base)), None
     )
     if oldest is not None:
         timeline.objects.delete(f"{timeline.name}/{BASES}/{id_}" for id_ in bases if id_ < oldest.id)
@@ -67,9 +67,9 @@ def _readable(timeline: Timeline, id_: str) -> BaseBackup | None:
         return None
 
 
-def _is_whole(timeline: Timeline, base: BaseBackup) -> bool:
+def _is_complete(timeline: Timeline, base: BaseBackup) -> bool:
     """Return whether a backup's pieces and the WAL that makes them consistent exist, without reading them."""
-    if timeline.pieces_there(base) != base.pieces:
+    if timeline.available_pieces(base) != base.pieces:
         return False
     position = base.start
     for segment in sorted(_segments(timeline, base.end_us + HOUR_US)):
@@ -110,7 +110,7 @@ def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> No
     for other in timelines(objects):
         if other.name >= current.name or _owner(other, before_us) != base.database_id:
             continue
-        if not _is_whole(current, base):
+        if not _is_complete(current, base):
             return
         mark = f"{other.name}/{_EXPIRED}"
         objects.put(mark, base.database_id.encode())

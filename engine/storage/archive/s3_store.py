@@ -24,7 +24,7 @@ from ...lazy import dataclass
 from .directory_store import MARK
 
 CONNECT_TIMEOUT_S = 5.0
-SILENCE_TIMEOUT_S = 20.0
+READ_TIMEOUT_S = 20.0
 ATTEMPTS = 3
 PART_BYTES = 64 << 20
 """Larger objects are uploaded in parts of this size. Amazon allows 5 GB per PUT, and 10,000 parts."""
@@ -66,19 +66,21 @@ class Address:
             or options.keys() - {"endpoint", "region", "addressing"}
             or len(options) < len(pairs)
         ):
-            raise _wrong(
+            raise _invalid_location(
                 "accepts only the options endpoint, region and addressing, once each, and no credentials"
             )
         if not re.fullmatch(r"[\w.-]{3,255}", bucket, re.ASCII):
-            raise _wrong("must begin with a bucket name")
+            raise _invalid_location("must begin with a bucket name")
         if prefix and not all(name.strip(".") and name.isprintable() for name in prefix.split("/")):
-            raise _wrong("cannot have an empty segment, a dot segment or a control character in its prefix")
+            raise _invalid_location(
+                "cannot have an empty segment, a dot segment or a control character in its prefix"
+            )
         if "endpoint" in options and not _is_endpoint(options["endpoint"]):
-            raise _wrong("must have an endpoint like https://host or http://host:port")
+            raise _invalid_location("must have an endpoint like https://host or http://host:port")
         if "region" in options and not re.fullmatch(r"[A-Za-z0-9-]{1,63}", options["region"]):
-            raise _wrong("must have a region like eu-west-1")
+            raise _invalid_location("must have a region like eu-west-1")
         if "addressing" in options and options["addressing"] not in _ADDRESSING_STYLES:
-            raise _wrong("must have addressing=path or addressing=virtual")
+            raise _invalid_location("must have addressing=path or addressing=virtual")
         endpoint = options.get("endpoint", "").rstrip("/")
         return cls(bucket, prefix, endpoint, options.get("region", ""), options.get("addressing", ""))
 
@@ -98,7 +100,7 @@ def _is_endpoint(url: str) -> bool:
         return False
 
 
-def _wrong(rule: str) -> DataError:
+def _invalid_location(rule: str) -> DataError:
     return DataError(
         f"S3 archive location {rule}",
         sqlstate="22023",
@@ -126,14 +128,14 @@ class S3Store:
 
     def write(self, key: str, content: bytes) -> None:
         target = {"Bucket": self._address.bucket, "Key": self._prefix + key}
-        with self._asking(f'write "{key}" to') as client:
+        with self._request(f'write "{key}" to') as client:
             if len(content) <= PART_BYTES:
                 client.put_object(**target, **_body(content))
             else:
                 _upload_in_parts(client, target, content)
 
     def read(self, key: str) -> bytes | None:
-        with self._asking(f'read "{key}" from') as client:
+        with self._request(f'read "{key}" from') as client:
             try:
                 answer = client.get_object(Bucket=self._address.bucket, Key=self._prefix + key)
             except client.exceptions.NoSuchKey:
@@ -147,7 +149,7 @@ class S3Store:
         prefix = self._prefix + (folder and f"{folder}/")
         start = {"StartAfter": prefix + after} if after else {}
         keys: list[str] = []
-        with self._asking(f'list "{folder}" in' if folder else "list") as client:
+        with self._request(f'list "{folder}" in' if folder else "list") as client:
             pages = client.get_paginator("list_objects_v2")
             for page in pages.paginate(Bucket=self._address.bucket, Prefix=prefix, Delimiter="/", **start):
                 found = page.get("Contents", ())
@@ -159,13 +161,13 @@ class S3Store:
         return [name for name in names if name > after and (folder or name != MARK)]
 
     def delete(self, keys: Sequence[str]) -> None:
-        with self._asking("delete in") as client:
+        with self._request("delete in") as client:
             for start in range(0, len(keys), _DELETED_AT_ONCE):
                 batch = [self._prefix + key for key in keys[start : start + _DELETED_AT_ONCE]]
-                for key in self._delete_together(client, batch):
+                for key in self._bulk_delete(client, batch):
                     client.delete_object(Bucket=self._address.bucket, Key=key)
 
-    def _delete_together(self, client: Any, keys: list[str]) -> list[str]:
+    def _bulk_delete(self, client: Any, keys: list[str]) -> list[str]:
         """Delete keys with one bulk request, and return the keys that remain.
 
         Some stores do not support this request, or the checksum that it is sent with.
@@ -178,7 +180,7 @@ class S3Store:
         return [each["Key"] for each in answer.get("Errors", ())]
 
     @contextmanager
-    def _asking(self, what: str) -> Iterator[Any]:
+    def _request(self, what: str) -> Iterator[Any]:
         """Yield the S3 client, and convert any failure to OperationalError."""
         try:
             with self._lock:
@@ -237,7 +239,7 @@ def _connect(address: Address) -> Any:
 
     config = Config(
         connect_timeout=CONNECT_TIMEOUT_S,
-        read_timeout=SILENCE_TIMEOUT_S,
+        read_timeout=READ_TIMEOUT_S,
         retries={"mode": "standard", "total_max_attempts": ATTEMPTS},
         max_pool_connections=_CONNECTIONS,
         s3={"addressing_style": address.addressing} if address.addressing else None,

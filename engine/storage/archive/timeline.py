@@ -39,19 +39,19 @@ _NAME = re.compile(r"\d{8}T\d{12}-[0-9a-f]{6}")
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
 
-def moment(time_us: int) -> datetime:
+def to_datetime(time_us: int) -> datetime:
     """Convert an archive timestamp to a UTC datetime without rounding."""
     return _EPOCH + timedelta(microseconds=time_us)
 
 
-def shown(time_us: int) -> str:
+def format_time(time_us: int) -> str:
     """Format an archive timestamp for messages, in a form that is also accepted as input."""
-    return moment(time_us).isoformat(" ", "microseconds")
+    return to_datetime(time_us).isoformat(" ", "microseconds")
 
 
 def new_name(time_us: int) -> str:
     """Generate a name for a timeline or base backup. Names sort chronologically."""
-    return f"{moment(time_us):%Y%m%dT%H%M%S%f}-{secrets.token_hex(3)}"
+    return f"{to_datetime(time_us):%Y%m%dT%H%M%S%f}-{secrets.token_hex(3)}"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -76,14 +76,14 @@ class Segment:
         """Return the segment's name. Names sort by time, so a store can list just the new segments."""
         return f"{self.until_us:020}-{self.after:020}-{self.last:020}"
 
-    def goes_further_than(self, other: Segment) -> bool:
+    def ends_after(self, other: Segment) -> bool:
         """Return whether this segment ends after `other`, comparing positions and then times."""
         return (self.last, self.until_us) > (other.last, other.until_us)
 
     @property
     def hour(self) -> str:
         """Return the name of the hourly folder that holds the segment."""
-        return f"{moment(self.until_us):%Y%m%dT%H}"
+        return f"{to_datetime(self.until_us):%Y%m%dT%H}"
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,7 +161,7 @@ class Timeline:
     def base(self, id_: str) -> BaseBackup:
         """Read the manifest of a base backup."""
         key = f"{self.name}/{BASES}/{id_}"
-        return _decoded(self.objects.get(key), key)
+        return _decode_manifest(self.objects.get(key), key)
 
     def bases(self) -> list[BaseBackup]:
         """Return the base backups, oldest first. Skip damaged manifests, but raise if all are damaged."""
@@ -172,7 +172,7 @@ class Timeline:
         """Return the newest base backup with an intact manifest, or None."""
         return next(self._undamaged(reversed(self.base_ids())), None)
 
-    def pieces_there(self, base: BaseBackup) -> set[Piece]:
+    def available_pieces(self, base: BaseBackup) -> set[Piece]:
         """Return the pieces of a backup that the store lists outside cold storage, without reading them."""
         folders = {piece.key.rpartition("/")[0] for piece in base.pieces}
         keys = {
@@ -190,16 +190,16 @@ class Timeline:
         hours = self.objects.names(f"{self.name}/{LOG}")
 
         def begins(hour: str) -> int:
-            return min((one.after for one in self._in([hour])), default=0)
+            return min((one.after for one in self._list_segments([hour])), default=0)
 
         # Include one more hour: an old primary's segment may have a later time than the new primary's overlapping one.
         first = max(bisect_right(hours, after, key=begins) - 2, 0) if after and len(hours) > 2 else 0
-        return sorted(one for one in self._in(hours[first:]) if one.last >= after)
+        return sorted(one for one in self._list_segments(hours[first:]) if one.last >= after)
 
     def newer_than(self, known: Segment) -> list[Segment]:
         """Return the segments with a later time than `known`, ordered by position. This suits polling."""
         hours = self.objects.names(f"{self.name}/{LOG}", after=known.hour)
-        return sorted([*self._in([known.hour], known.name), *self._in(hours)])
+        return sorted([*self._list_segments([known.hour], known.name), *self._list_segments(hours)])
 
     def reach(self, base: BaseBackup) -> Segment | None:
         """Return the last segment that is reachable from a base backup without a gap, or None."""
@@ -207,7 +207,7 @@ class Timeline:
         for segment in self.segments(base.start):
             if segment.after > position:
                 break
-            if reached is None or segment.goes_further_than(reached):
+            if reached is None or segment.ends_after(reached):
                 reached, position = segment, segment.last
         return reached
 
@@ -224,7 +224,7 @@ class Timeline:
                     raise
                 log.warning("skipping a base backup: %s", error.message)
 
-    def _in(self, hours: Iterable[str], after: str = "") -> list[Segment]:
+    def _list_segments(self, hours: Iterable[str], after: str = "") -> list[Segment]:
         names = (name for hour in hours for name in self.objects.names(f"{self.name}/{LOG}/{hour}", after))
         return [segment for name in names if (segment := Segment.named(name)) is not None]
 
@@ -234,7 +234,7 @@ def timelines(objects: Objects) -> list[Timeline]:
     return [Timeline(objects, name) for name in objects.names("") if _NAME.fullmatch(name)]
 
 
-def _decoded(data: bytes, key: str) -> BaseBackup:
+def _decode_manifest(data: bytes, key: str) -> BaseBackup:
     try:
         fields = json.loads(data)
         if (found := fields.pop("format")) != FORMAT:

@@ -8,7 +8,7 @@ import re
 from ...errors import DataError, ProgrammingError
 
 UTF_8 = "utf-8"
-OTHER = "cp1252"
+FALLBACK_ENCODING = "cp1252"
 """This is the most likely encoding of text that is not valid UTF-8."""
 _MARKS = (
     (codecs.BOM_UTF8, UTF_8),
@@ -45,7 +45,7 @@ def codec_of(name: str) -> str:
         ) from None
 
 
-def looks_like(data: bytes) -> str:
+def detect_encoding(data: bytes) -> str:
     """Guess the encoding of a text from its first bytes, defaulting to UTF-8."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
@@ -59,14 +59,14 @@ def looks_like(data: bytes) -> str:
     try:
         codecs.getincrementaldecoder(UTF_8)().decode(data)
     except UnicodeDecodeError:
-        return OTHER
+        return FALLBACK_ENCODING
     return UTF_8
 
 
 def decoder_of(encoding: str, head: bytes) -> codecs.IncrementalDecoder:
     """Return a decoder for a text that begins with `head`. Without a byte order mark, little-endian is the default."""
     if encoding in ("utf-16", "utf-32") and not any(head.startswith(mark) for mark, _ in _MARKS):
-        found = looks_like(head)
+        found = detect_encoding(head)
         encoding = found if found.startswith(f"{encoding}-") else f"{encoding}-le"
     return codecs.getincrementaldecoder(encoding)()
 
@@ -76,6 +76,6 @@ def shown(encoding: str) -> str:
     return _SHOWN.get(encoding, encoding.upper())
 
 
-def refusal(what: str, encoding: str, hint: str) -> DataError:
+def not_utf8_error(what: str, encoding: str, hint: str) -> DataError:
     """Return the error for a text that is not UTF-8 but appears to be in `encoding`."""
     return DataError(f"{what} is not UTF-8: it looks like {shown(encoding)}", sqlstate="22021", hint=hint)

@@ -43,7 +43,7 @@ class Grid:
         return len(self.rows[0])
 
 
-def take_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
+def parse_csv_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
     """Parse a sample of UTF-8 CSV, guessing the delimiter if none is given. Return None if it has no rows."""
     texts = [piece.decode("utf-8-sig", "replace") for piece in sample.whole_lines()]
     lines = _LINE_END.split(texts[0])
@@ -66,7 +66,7 @@ def take_grid(sample: Sample, delimiter: str | None = None) -> Grid | None:
     return Grid(found, tuple(lines[:start]), rows, later, lines[0] if start else odd)
 
 
-def take_json_grid(sample: Sample) -> Grid | None:
+def parse_json_grid(sample: Sample) -> Grid | None:
     """Parse a JSON sample into a grid headed by the first object's keys. Return None if it has no objects."""
     texts = [piece.decode("utf-8-sig", "replace") for piece in sample.whole_lines()]
     first, *others = [[*_objects(text)] for text in texts]

@@ -8,7 +8,7 @@ from io import StringIO
 
 from ...lazy import dataclass
 from ...types import quote_string
-from .grid import NUMBER, numbered_rows, take_grid
+from .grid import NUMBER, numbered_rows, parse_csv_grid
 from .sample import Sample
 
 _ROWS_TO_SEARCH = 30
@@ -51,9 +51,9 @@ def find_header(sample: Sample, columns: Sequence[str], delimiter: str | None = 
     return None
 
 
-def undetected(sample: Sample, delimiter: str | None = None) -> str:
+def manual_format_options(sample: Sample, delimiter: str | None = None) -> str:
     """Return the options of COPY for a file whose format DuckDB cannot detect, because its lines differ in width."""
-    grid = take_grid(sample, delimiter)
+    grid = parse_csv_grid(sample, delimiter)
     if grid is None or grid.delimiter in (",", delimiter):
         return "AUTO_DETECT false"
     return f"AUTO_DETECT false, DELIMITER {quote_string(grid.delimiter)}"
@@ -79,7 +79,7 @@ def _count(row: Sequence[str]) -> int:
 
 def _first_rows(sample: Sample, delimiter: str | None) -> list[tuple[int, list[str]]]:
     """Return the first non-empty rows as (number of preceding lines, row) pairs."""
-    if (grid := take_grid(sample, delimiter)) is None:
+    if (grid := parse_csv_grid(sample, delimiter)) is None:
         return []
     lines = StringIO(next(sample.whole_lines()).decode("utf-8-sig", "replace"), newline="")
     rows = zip(range(_ROWS_TO_SEARCH), numbered_rows(lines, grid.delimiter), strict=False)

@@ -47,7 +47,7 @@ def local_name(name: str) -> str:
     return str(Path(name.removeprefix("file://")).expanduser())
 
 
-def files_meant(name: str, ending: str) -> list[Path]:
+def matching_files(name: str, ending: str) -> list[Path]:
     """Return the files that DuckDB reads for a name, in DuckDB's order.
 
     The name is a file, a glob pattern, or a directory, which stands for all its files with the extension `ending`. A
@@ -74,10 +74,10 @@ def take_sample(path: Path) -> Sample | None:
             if head.startswith(_COMPRESSED):
                 return _decompressed(path) if head.startswith(_GZIP) else None
             later: list[bytes] = []
-            room = status.st_size - len(head)
-            count = min(_BLOCKS, room // _BLOCK_BYTES + 1) if room > 0 else 0
+            remaining = status.st_size - len(head)
+            count = min(_BLOCKS, remaining // _BLOCK_BYTES + 1) if remaining > 0 else 0
             for at in range(1, count + 1):
-                file.seek(max(len(head), len(head) + room * at // count - _BLOCK_BYTES))
+                file.seek(max(len(head), len(head) + remaining * at // count - _BLOCK_BYTES))
                 # The bytes before the first line break belong to a line that begins earlier.
                 _, _, lines = file.read(_BLOCK_BYTES).partition(b"\n")
                 later.append(lines if at == count else lines[: lines.rfind(b"\n") + 1])

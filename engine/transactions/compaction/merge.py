@@ -15,7 +15,7 @@ from dataclasses import replace
 from ...storage import duck
 from . import policy
 from .policy import RowGroup, Step
-from .row_groups import ShardTable, among, live_rows
+from .row_groups import ShardTable, live_rows, rowid_condition
 from .sorted_runs import Zone, joined, rows_in, runs_of
 
 BLOCK_ROWS = 2048
@@ -68,7 +68,7 @@ def _position_among(starts: Sequence[int], first: int, end: int) -> str:
 
 def step_rows(connection: duck.Connection, table: ShardTable, step: Step, limit_bytes: int | None) -> int:
     """Return how many rows a step may sort in memory, from a sample. `limit_bytes` is the `memory_limit`."""
-    sample = f"(FROM {table.source} WHERE {among(step)} LIMIT {_SAMPLE_ROWS})"
+    sample = f"(FROM {table.source} WHERE {rowid_condition(step)} LIMIT {_SAMPLE_ROWS})"
     (widths,) = duck.rows(
         connection, f"SELECT system.main.avg(system.main.strlen(CAST(COLUMNS(*) AS VARCHAR))) FROM {sample}"
     )

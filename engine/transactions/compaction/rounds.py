@@ -16,7 +16,7 @@ from ..store import ShardStore
 from . import policy
 from .merge import Merge, blocks_by_group, step_rows
 from .policy import FULL_ROWS, Policy, RowGroup, Step
-from .row_groups import ShardTable, count_live, last_rowid_of, located, row_groups, tables_on
+from .row_groups import ShardTable, count_live, last_rowid_of, locate_row_groups, row_groups, tables_on
 from .sorted_runs import Zone, partitioned, to_merge
 from .steps import Lowest, ShardSteps, Wait, hides_rowid
 
@@ -156,7 +156,7 @@ class Round:
 
     def _located(self, table: ShardTable) -> list[RowGroup]:
         with self._store.key_maps.connect() as connection:
-            return located(connection, table, row_groups(connection, table.name))
+            return locate_row_groups(connection, table, row_groups(connection, table.name))
 
     def _last_rowid(self, table: ShardTable) -> int:
         with self._store.key_maps.connect() as connection:
@@ -194,7 +194,7 @@ class Round:
                 return False
             groups = row_groups(connection, table.name)
             is_due = self._policy.is_due(groups, dead / table.stored_rows)
-            groups = located(connection, table, groups) if is_due else []
+            groups = locate_row_groups(connection, table, groups) if is_due else []
         if not all(group.live for group in groups) or self._plan(table, groups):
             return True
         self._history.tidy[table.name] = table.stored_rows, dead, checkpoints

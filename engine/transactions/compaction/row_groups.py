@@ -78,7 +78,9 @@ def row_groups(connection: duck.Connection, table: str) -> list[RowGroup]:
     return [RowGroup(rows, max(blocks - 1, 0) * _BLOCK_BYTES, rows) for rows, blocks in listed if rows]
 
 
-def located(connection: duck.Connection, table: ShardTable, groups: Sequence[RowGroup]) -> list[RowGroup]:
+def locate_row_groups(
+    connection: duck.Connection, table: ShardTable, groups: Sequence[RowGroup]
+) -> list[RowGroup]:
     """Return the row groups with their first rowids and their numbers of live rows."""
     starts = _starts(connection, table, [group.rows for group in groups])
     rowids = [range(start, start + group.rows) for start, group in zip(starts, groups, strict=True)]
@@ -95,13 +97,15 @@ def live_rows(
     lasts = [rowids[-1] for rowids in ranges]
     counts = f"system.main.histogram(rowid, CAST('{sorted(lasts)}' AS BIGINT[]))"
     live = (
-        duck.rows(connection, f"SELECT {counts} FROM {table.source} WHERE {among(scanned) or 'true'}")[0][0]
+        duck.rows(
+            connection, f"SELECT {counts} FROM {table.source} WHERE {rowid_condition(scanned) or 'true'}"
+        )[0][0]
         or {}
     )
     return [live.get(last, 0) for last in lasts]
 
 
-def among(ranges: Sequence[range]) -> str:
+def rowid_condition(ranges: Sequence[range]) -> str:
     """Return the condition that a row's rowid is in one of some ranges."""
     return " OR ".join(f"(rowid >= {one.start} AND rowid < {one.stop})" for one in ranges)
 

@@ -20,7 +20,7 @@ from ...types import quote_identifier
 from ..store import ShardStore
 from ..transactions import Transactions
 from .policy import Step
-from .row_groups import among, row_groups
+from .row_groups import row_groups, rowid_condition
 
 Wait = Callable[[Callable[[], bool]], bool]
 """Waits a limited time for a condition, and returns whether it holds."""
@@ -66,7 +66,7 @@ class ShardSteps:
                 with shared.memory.reserve(), shared.gate.committing(), shared.watches.unchanged():
                     self._check()
                     _require(not self.is_resharded(table))
-                    with interruption.undisturbed(), store.key_maps.committing():
+                    with interruption.uninterruptible(), store.key_maps.committing():
                         duck.execute(connection, "COMMIT")
         return count
 
@@ -166,7 +166,7 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Low
         f"{table} AS t({', '.join(aliases.values())})",
         ", ".join(aliases[name] for name in stored),
     )
-    condition, order = among(step), "ORDER BY rowid ASC"
+    condition, order = rowid_condition(step), "ORDER BY rowid ASC"
     if hides_rowid(connection, table):
         condition, lowest = "true", None
     if lowest is not None:

@@ -17,12 +17,14 @@ from contextlib import suppress
 
 from ...errors import Error, LockTimeoutError
 from .names import PREFIX, decider_of
-from .steps import End, Hold, IsDecided, LetGo, RollBack, Steps, Together
+from .steps import End, IsDecided, Parallel, PauseCommits, ResumeCommits, RollBack, Steps
 
 _ATTEMPTS = 7
 
 
-def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = False) -> Steps[None]:
+def take_consistent_snapshot(
+    groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = False
+) -> Steps[None]:
     """Begin a transaction in each of these groups, all on one consistent snapshot. Raises errors.Error.
 
     The caller adds groups to `slow` as it measures their latency. `by_name` always pauses the groups in name order,
@@ -33,14 +35,14 @@ def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = Fa
         # Ties are broken by name, because readers that pause groups in different orders wait for each other.
         ordered = sorted(groups, key=lambda group: (by_name or group not in slow, group))
         try:
-            is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
+            is_outdated = yield from _finish_decided((yield from _take_snapshots(ordered, attempt)))
             while is_outdated and attempt:
-                is_outdated = yield from _finish_decided((yield from _look(ordered, attempt)))
-            if (yield from _let_go(ordered)) and not is_outdated:
+                is_outdated = yield from _finish_decided((yield from _take_snapshots(ordered, attempt)))
+            if (yield from _resume_commits(ordered)) and not is_outdated:
                 return
         except Error as error:
             with suppress(Error):
-                yield from _let_go(ordered)
+                yield from _resume_commits(ordered)
             # A commit that blocks a pause may be on a primary that is about to be replaced.
             if not isinstance(error, LockTimeoutError):
                 yield from _roll_back(ordered)
@@ -52,10 +54,10 @@ def cut(groups: Sequence[str], slow: Collection[str] = (), *, by_name: bool = Fa
     )
 
 
-def _look(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]]]:
+def _take_snapshots(groups: Sequence[str], attempt: int) -> Steps[Sequence[tuple[str, str]]]:
     """Take a snapshot in every group, and return the prepared transactions as (name, group) pairs."""
-    holds = [Hold(group, attempt) for group in groups]
-    answers: list[Sequence[str]] = [] if attempt else (yield Together(holds))
+    holds = [PauseCommits(group, attempt) for group in groups]
+    answers: list[Sequence[str]] = [] if attempt else (yield Parallel(holds))
     for hold in holds if attempt else ():
         answers += [(yield hold)]
     return [
@@ -80,10 +82,10 @@ def _finish_decided(prepared: Sequence[tuple[str, str]]) -> Steps[bool]:
     return any(decided.values())
 
 
-def _let_go(groups: Sequence[str]) -> Steps[bool]:
+def _resume_commits(groups: Sequence[str]) -> Steps[bool]:
     """Resume commits in the groups, and return whether none has begun since their snapshots."""
-    return all((yield Together([LetGo(group) for group in groups])))
+    return all((yield Parallel([ResumeCommits(group) for group in groups])))
 
 
 def _roll_back(groups: Sequence[str]) -> Steps[None]:
-    yield Together([RollBack(group) for group in groups])
+    yield Parallel([RollBack(group) for group in groups])

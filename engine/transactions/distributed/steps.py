@@ -23,7 +23,7 @@ HOME = ""
 
 
 @dataclass(frozen=True, slots=True)
-class Note:
+class RecordDecision:
     """Insert the decision row for `name`, so that the open transaction's commit decides the prepared parts."""
 
     group: str
@@ -77,7 +77,7 @@ class IsDecided:
 
 
 @dataclass(frozen=True, slots=True)
-class Refuse:
+class AbortIfUndecided:
     """Ask whether the decision to commit `name` has been made, and if not, prevent it from ever being made."""
 
     group: str
@@ -85,7 +85,7 @@ class Refuse:
 
 
 @dataclass(frozen=True, slots=True)
-class Hold:
+class PauseCommits:
     """Pause commits, except those of prepared transactions, and begin a transaction on a current snapshot.
 
     A group that is already paused refreshes its snapshot. The response lists the prepared transactions. Each attempt
@@ -97,20 +97,31 @@ class Hold:
 
 
 @dataclass(frozen=True, slots=True)
-class LetGo:
-    """Resume commits. The response is whether no commit has begun since `Hold`."""
+class ResumeCommits:
+    """Resume commits. The response is whether no commit has begun since `PauseCommits`."""
 
     group: str
 
 
-Ask = Note | Prepare | Commit | Vote | RollBack | End | IsDecided | Refuse | Hold | LetGo
+StepRequest = (
+    RecordDecision
+    | Prepare
+    | Commit
+    | Vote
+    | RollBack
+    | End
+    | IsDecided
+    | AbortIfUndecided
+    | PauseCommits
+    | ResumeCommits
+)
 
 
 @dataclass(frozen=True, slots=True)
-class Together:
+class Parallel:
     """Send requests to different groups in parallel. Once all end, return the responses or raise the first error."""
 
-    asks: Sequence[Ask]
+    asks: Sequence[StepRequest]
 
 
-Steps = Generator[Ask | Together, Any, Answered]
+Steps = Generator[StepRequest | Parallel, Any, Answered]

@@ -16,7 +16,7 @@ from collections.abc import Sequence
 
 from ...errors import Error, SerializationError
 from .names import decider_of, name_for, others_of
-from .steps import HOME, Commit, End, Note, Prepare, Refuse, RollBack, Steps, Vote
+from .steps import HOME, AbortIfUndecided, Commit, End, Prepare, RecordDecision, RollBack, Steps, Vote
 
 
 def commit(transaction: str, changed: Sequence[str], voters: Sequence[str] = ()) -> Steps[Sequence[str]]:
@@ -58,7 +58,7 @@ def end_prepared(name: str, *, commits: bool) -> Steps[tuple[bool, Sequence[str]
     Return whether it committed, and the unreachable groups. Raises errors.Error.
     """
     if not (yield End(decider_of(name), name, commits)):
-        commits = yield Refuse(decider_of(name), name)
+        commits = yield AbortIfUndecided(decider_of(name), name)
     return commits, (yield from _finish(name, others_of(name), commits=commits))
 
 
@@ -70,7 +70,7 @@ def _first_phase(
     others = [group for group in sorted(groups) if group != decider]
     name = name_for(transaction, decider, others, user_name)
     try:
-        yield Note(decider, name)
+        yield RecordDecision(decider, name)
         for group in others:
             yield Prepare(group, name)
     except Error:
@@ -88,7 +88,7 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
             yield from _undo(name, decider, others)
             raise
         try:
-            is_decided = yield Refuse(decider, name)
+            is_decided = yield AbortIfUndecided(decider, name)
         except Error:
             raise error from None  # The outcome is unknown. The prepared parts are resolved later.
         if not is_decided:
@@ -103,7 +103,7 @@ def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[st
 
 def settle(group: str, name: str) -> Steps[None]:
     """Resolve a transaction left prepared in a group. Raises errors.Error if the deciding group is unreachable."""
-    is_decided = yield Refuse(decider_of(name), name)
+    is_decided = yield AbortIfUndecided(decider_of(name), name)
     yield End(group, name, is_decided)
 
 

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from ..history import looks_at_rules
+from ..history import is_alert_session
 from ..html import Html, element, join
 from ..snapshot import Snapshot
-from .wording import duration, since
+from .formats import duration, since
 
 if TYPE_CHECKING:
     from duckraft.engine.admin.activity import SessionInfo, TransactionInfo
@@ -27,10 +27,10 @@ def running(snapshot: Snapshot, *, may_operate: bool = True) -> Html:
     """
     busy = [
         (node, session)
-        for node, session in _once(snapshot.sessions)
+        for node, session in _distinct_clients(snapshot.sessions)
         if session.state != "idle"
         and session.statement_at is not None
-        and not looks_at_rules(session.application, session.address)
+        and not is_alert_session(session.application, session.address)
     ]
     busy.sort(key=lambda one: (one[1].state == "queued", one[1].statement_at or one[1].opened_at))
     if not busy:
@@ -61,7 +61,7 @@ def _queue(sessions: Sequence[SessionInfo], now: float) -> Html | None:
     )
 
 
-def _once(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator[tuple[str, SessionInfo]]:
+def _distinct_clients(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator[tuple[str, SessionInfo]]:
     """Yield one session per client. A forwarded client also has a session on the primary, which is preferred."""
     seen: set[tuple[str, str]] = set()
     for node, found in sessions.items():

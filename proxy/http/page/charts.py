@@ -12,7 +12,7 @@ from duckraft.engine.lazy import dataclass
 from ..history import STEP_S, Point
 from ..html import Html, element, join
 from ..snapshot import Snapshot
-from .wording import moment, short
+from .formats import short, time_element
 
 _WIDTH, _HEIGHT = 360, 90
 _FEWEST = 24
@@ -96,7 +96,9 @@ def _chart(
         "figure",
         element("figcaption", element("h3", title, element("small", f" {unit}")), element("p", *latest)),
         element("div", drawing, element("span", short(most)), class_="drawing", data_chart=json.dumps(data)),
-        element("p", element("span", short(least)), moment(begins), element("span", "now"), class_="axis"),
+        element(
+            "p", element("span", short(least)), time_element(begins), element("span", "now"), class_="axis"
+        ),
         data_key=title,
     )
 

@@ -38,12 +38,12 @@ def document(parts: Mapping[str, Html]) -> str:
         _section("Nodes", part("nodes")),
         part("subscriptions", "section"),
         _section("Activity on this node", part("charts")),
-        _beside(_section("Running", part("running")), _section("Lock waits", part("locks"))),
-        _beside(
+        _side_by_side(_section("Running", part("running")), _section("Lock waits", part("locks"))),
+        _side_by_side(
             _section("Slow statements", part("slow")),
             _section("Top statements by total time", part("costly")),
         ),
-        _beside(_section("Events", part("events")), _section("Alerts", part("alerts"))),
+        _side_by_side(_section("Events", part("events")), _section("Alerts", part("alerts"))),
         _section("Tables", part("tables")),
         _section("Configuration", part("configuration")),
     )
@@ -58,6 +58,6 @@ def _section(title: str, *children: Html) -> Html:
     return element("section", element("h2", title), *children)
 
 
-def _beside(*sections: Html) -> Html:
+def _side_by_side(*sections: Html) -> Html:
     """Place sections side by side if the screen is wide enough."""
     return element("div", *sections, class_="beside")

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 from ..html import Child, Html, element, join
 from ..snapshot import Record, Snapshot
+from .formats import count, duration, time_element
 from .table import table
-from .wording import count, duration, moment
 
 if TYPE_CHECKING:
     from duckraft.engine.admin.sharding import ShardInfo
@@ -34,7 +34,7 @@ def events(snapshot: Snapshot) -> Html:
     found.sort(reverse=True)
     if not found:
         return element("p", "No events.", class_="none")
-    rows = [(moment(at), element("b", kind), text) for at, kind, text in found[:_EVENTS]]
+    rows = [(time_element(at), element("b", kind), text) for at, kind, text in found[:_EVENTS]]
     return table((), rows, "events")
 
 
@@ -56,7 +56,7 @@ def alerts(snapshot: Snapshot) -> Html:
 
 def _alert(rule: Record) -> tuple[Child, ...]:
     state = "silenced" if rule["silenced_until"] else rule["state"] or "not evaluated yet"
-    since = ("since ", moment(rule["since"])) if rule["since"] and state != "ok" else ()
+    since = ("since ", time_element(rule["since"])) if rule["since"] and state != "ok" else ()
     return (
         element("b", state, class_=f"alert-{state.split()[0]}"),
         join((element("b", rule["name"]), element("small", f" {rule['level']} ", *since))),
@@ -120,9 +120,9 @@ def _bars(shards: Sequence[ShardInfo]) -> Html | str:
     counts = [shard.rows or 0 for shard in shards]
     least, most = min(counts), max(counts)
     spread = f"{least:,}" if least == most else f"{least:,} to {most:,}"
-    told = element("small", f" {count(len(shards), 'shard')}{f' of {spread} rows' if most else ''}")
+    caption = element("small", f" {count(len(shards), 'shard')}{f' of {spread} rows' if most else ''}")
     if not most:
-        return told
+        return caption
     step = min(_WIDEST / len(shards), 10)
     bars = [
         f"M{index * step:.1f} 20v-{1 + 19 * rows / most:.1f}h{step * 0.8:.1f}V20"
@@ -137,7 +137,7 @@ def _bars(shards: Sequence[ShardInfo]) -> Html | str:
         height=20,
         aria_hidden="true",
     )
-    return join((drawing, told))
+    return join((drawing, caption))
 
 
 def configuration(snapshot: Snapshot) -> Html:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ..html import Html, element, join
-from ..readiness import MOST_LAG_S
+from ..readiness import MAX_LAG_S
 from ..snapshot import Record, Snapshot
 from .table import table
 
@@ -36,7 +36,7 @@ def _members(group: Record, replicas: Sequence[Record]) -> str:
 
 def _trouble(replica: Record) -> str:
     lag_s = replica["lag_s"] or 0.0
-    behind = f"lagging by {lag_s:.0f} s" if lag_s > MOST_LAG_S else None
+    behind = f"lagging by {lag_s:.0f} s" if lag_s > MAX_LAG_S else None
     return "; ".join(filter(None, (behind, replica["ailments"])))
 
 
@@ -48,14 +48,16 @@ def _node(node: Record, replica: Record | None, shards: int, here: str) -> Html:
         "Address": node["address"],
         "Zone": node["zone"],
     }
-    told = [element("div", element("dt", name), element("dd", text)) for name, text in facts.items() if text]
+    details = [
+        element("div", element("dt", name), element("dd", text)) for name, text in facts.items() if text
+    ]
     return element(
         "li",
         element("h3", name, element("small", " this node") if name == here else None),
         element("p", node["status"], class_="status"),
         element("p", node["role"], class_="role"),
         _shards(shards, node["role"]) if shards and node["status"] != "joining" else None,
-        element("dl", *told),
+        element("dl", *details),
         class_=f"node {node['role']} {node['status']}",
         data_key=name,
     )

@@ -9,10 +9,10 @@ from ..html import Html, element, join
 from ..snapshot import Snapshot
 from .activity import locks, running
 from .charts import charts
+from .formats import count, duration, for_since
 from .lists import alerts, configuration, events, subscriptions, tables
 from .nodes import nodes
 from .statements import costly, slow
-from .wording import count, duration, for_since
 
 BUTTONS = "running"
 """This is the ID of the part that has buttons for operators."""

@@ -37,12 +37,12 @@ def plan_of(database: Database, session: str) -> Html:
 def _branches(values: Mapping[str, Any]) -> list[Html]:
     """Render each field of EXPLAIN's output as a branch (see docs/explain.md)."""
     return [
-        element("li", element("small", f"{name.replace('_', ' ')} "), *_told(name, value))
+        element("li", element("small", f"{name.replace('_', ' ')} "), *_render_value(name, value))
         for name, value in values.items()
     ]
 
 
-def _told(name: str, value: Any) -> list[Child]:
+def _render_value(name: str, value: Any) -> list[Child]:
     if isinstance(value, dict):
         return [element("ul", *_branches(value))]
     if isinstance(value, list) and value and isinstance(value[0], dict):

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from ..html import Html, element, join
 from ..snapshot import Snapshot
+from .formats import count, duration, short, time_element
 from .table import table
-from .wording import count, duration, moment, short
 
 if TYPE_CHECKING:
     from duckraft.engine.monitoring.slow_queries import SlowQuery
@@ -31,7 +31,7 @@ def _slow(one: SlowQuery) -> Html:
         element(
             "p",
             element("b", duration(one.duration_ms / 1000)),
-            element("span", ended, moment(one.finished_at), class_="bad" if one.error else None),
+            element("span", ended, time_element(one.finished_at), class_="bad" if one.error else None),
             element("small", f"{count(one.rows, 'row')}{waited} · {one.user_name or one.session}"),
             class_="about",
         ),
@@ -47,12 +47,12 @@ def costly(snapshot: Snapshot) -> Html:
         return element("p", "No statements in the last hour.", class_="none")
     rows = [
         (
-            element("code", figures.shape.statement[:_LONGEST]),
-            duration(figures.total_s),
-            f"{figures.calls:,}",
-            join((short(figures.percentile_s(95) * 1000), element("small", " ms"))),
-            element("span", f"{figures.errors:,}", class_="bad" if figures.errors else None),
+            element("code", stats.shape.statement[:_LONGEST]),
+            duration(stats.total_s),
+            f"{stats.calls:,}",
+            join((short(stats.percentile_s(95) * 1000), element("small", " ms"))),
+            element("span", f"{stats.errors:,}", class_="bad" if stats.errors else None),
         )
-        for figures in snapshot.costly
+        for stats in snapshot.costly
     ]
     return table(("Statement", "Time", "Calls", "p95", "Failed"), rows, "costly")

@@ -1,11 +1,11 @@
-// Keeps the page as things are: the server sends the parts that have changed, and they are put in place.
+// This script keeps the page current: the server sends changed sections, which are patched in.
 
 "use strict";
 
 const live = document.getElementById("live");
 
-// Makes `old` look like `fresh`. What is alike stays, and with it what somebody has opened, marked or scrolled to.
-// Elements with a key are found again wherever they were.
+// Patch `old` to match `fresh`. Equal nodes stay, so that what the user has opened, selected or scrolled is preserved.
+// Elements with a key are matched wherever they have moved.
 function renew(old, fresh) {
   const keyed = new Map([...old.children].map((child) => [child.dataset.key, child]));
   let next = old.firstChild;
@@ -22,7 +22,7 @@ function renew(old, fresh) {
       if (known.data !== child.data) known.data = child.data;
     } else {
       renewAttributes(known, child);
-      if (known.dataset.plan === undefined) renew(known, child);  // A plan was loaded by itself.
+      if (known.dataset.plan === undefined) renew(known, child);  // A plan is loaded separately.
     }
   }
   while (next) {
@@ -45,7 +45,7 @@ function keyOf(node) {
   return node.dataset?.key;
 }
 
-// Times come in that of the server; whoever looks has a clock of their own.
+// Convert the server's times to the browser's time zone.
 function localize(root) {
   for (const time of root.querySelectorAll("time")) {
     const when = new Date(time.dateTime);
@@ -74,7 +74,7 @@ function say(state, text) {
   if (live.textContent !== text) live.textContent = text;
 }
 
-// A plan comes when somebody wants to see it.
+// Load a plan when the user opens it.
 document.addEventListener("toggle", async ({ target }) => {
   const session = target.dataset?.plan;
   if (session === undefined || !target.open || target.children.length > 1) return;
@@ -89,7 +89,7 @@ document.addEventListener("click", async ({ target }) => {
   if (!answer.ok) alert(await answer.text());
 });
 
-// Says the values of a chart under the pointer.
+// Show the values of a chart under the pointer.
 document.addEventListener("pointermove", ({ target, clientX }) => {
   const drawing = target.closest?.(".drawing");
   document.querySelectorAll(".drawing output").forEach((old) => old.parentNode !== drawing && old.remove());
@@ -107,7 +107,7 @@ document.addEventListener("pointermove", ({ target, clientX }) => {
   output.replaceChildren(text);
 });
 
-const SILENCE_MS = 5000;  // The server says something every second.
+const SILENCE_MS = 5000;  // The server sends an event every second.
 let changes;
 let heardAt = Date.now();
 let askedAt;
@@ -128,7 +128,7 @@ function complain() {
   say("no", `no response since ${clock(new Date(heardAt))}`);
 }
 
-// A browser may not notice that nobody is there any more, and it gives up when it was refused once.
+// A browser may not notice that the server is gone, and it stops reconnecting after one refusal.
 setInterval(() => {
   if (Date.now() - heardAt < SILENCE_MS) return;
   complain();

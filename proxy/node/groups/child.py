@@ -49,7 +49,7 @@ class Child:
             self._process: Forked | subprocess.Popen[bytes] = (
                 forks and forks.start(theirs.fileno())
             ) or subprocess.Popen(program, stdin=theirs.fileno(), stdout=subprocess.DEVNULL, process_group=0)
-        self._told = (options.member.join, processes)
+        self._last_update = (options.member.join, processes)
         self._send((name, options, processes))
 
     def exit_code(self) -> int | None:
@@ -58,9 +58,9 @@ class Child:
 
     def tell(self, others: Sequence[str], processes: int) -> None:
         """Send any change in the peers' addresses, or in the number of processes that share this node's memory."""
-        if (others, processes) != self._told:
-            self._told = (others, processes)
-            self._send(self._told)
+        if (others, processes) != self._last_update:
+            self._last_update = (others, processes)
+            self._send(self._last_update)
 
     def ask_to_stop(self) -> None:
         """Ask the process to stop gracefully."""
@@ -72,9 +72,9 @@ class Child:
             self._process.send_signal(signal.SIGKILL)
             self._process.wait()
 
-    def _send(self, told: object) -> None:
+    def _send(self, message: object) -> None:
         with suppress(BrokenPipeError):  # The process has exited, which `exit_code` reports.
-            self._pipe.send(told)
+            self._pipe.send(message)
 
 
 def take_options() -> tuple[str, NodeOptions]:

@@ -1,6 +1,6 @@
 """This module reports a group's condition to the metadata group, so that an idle group needs no queries.
 
-`settling.py` and `duckraft.engine.admin.measurements.inactive_alerts` act on it.
+`recovery.py` and `duckraft.engine.admin.measurements.inactive_alerts` act on it.
 """
 
 from __future__ import annotations
@@ -9,13 +9,13 @@ import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, fields
 
-from duckraft.engine.admin.measurements.inactive_alerts import is_untroubled
+from duckraft.engine.admin.measurements.inactive_alerts import is_healthy
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.executor.remote.failover_wait import refusal
+from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.gateway.gateway import Gateway
 
 from ..links.links import Links
-from .guest import Guest
+from .group_client import Guest
 
 _SERVICE = "condition"
 _ANSWER_S = 1.0
@@ -44,10 +44,10 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
     """Answer `ask_condition` from now on."""
 
     def answer(*_: object) -> Iterable[bytes]:
-        if not gateway.makes_changes:
-            raise refusal("this node is not the primary")
+        if not gateway.accepts_writes:
+            raise no_primary_error("this node is not the primary")
         found = condition_of(gateway)
-        return [json.dumps([is_untroubled(gateway), found.has_prepared, found.orphans]).encode()]
+        return [json.dumps([is_healthy(gateway), found.has_prepared, found.orphans]).encode()]
 
     links.serve(_SERVICE, answer)
 
@@ -55,7 +55,7 @@ def serve_condition(links: Links, gateway: Gateway) -> None:
 def ask_condition(guest: Guest) -> Condition:
     """Ask a group for its condition. Raises errors.Error if it has no primary."""
     try:
-        told = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
+        payload = json.loads(b"".join(guest.ask(_SERVICE, b"", _ANSWER_S)))
     except ProgrammingError:  # The group runs an earlier version.
         return Condition()
-    return Condition(*told[: len(fields(Condition))])
+    return Condition(*payload[: len(fields(Condition))])

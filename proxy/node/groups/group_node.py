@@ -17,7 +17,7 @@ from duckraft.engine.consensus.coordination.groups import Group, GroupRecords, m
 from duckraft.engine.errors import Error
 
 from ...address import Address
-from ...serving import ClientOptions
+from ...lifecycle import ClientOptions
 from ..directory import is_of_member, make_directory
 from ..links.identity import NodeIdentity
 from ..options import NodeOptions
@@ -46,7 +46,7 @@ class GroupNode:
         self._child: Child | None = None
         self._started_s = 0.0
         self._pause_s = 0.0
-        self._has_told_loss = False
+        self._has_logged_loss = False
 
     @property
     def is_running(self) -> bool:
@@ -63,7 +63,7 @@ class GroupNode:
             if code is None:
                 self._child.tell(_others(group, self._me.name), processes)
                 if not group.is_founded and is_of_member(self._folder):
-                    self._records.note_founded(group)
+                    self._records.record_founded(group)
                 return
             self._child = None
             self._failed(group, f"exited with code {code}")
@@ -99,15 +99,15 @@ class GroupNode:
         if is_of_member(self._folder):
             return True
         if not group.is_founded:
-            return group.nodes[0] == self._me.name and self._is_to_found(group)
+            return group.nodes[0] == self._me.name and self._needs_bootstrap(group)
         if _others(group, self._me.name):
             return True
-        if not self._has_told_loss:
+        if not self._has_logged_loss:
             log.error('the files of group "%s" are lost: no other node has a copy', group.name)
-            self._has_told_loss = True
+            self._has_logged_loss = True
         return False
 
-    def _is_to_found(self, group: Group) -> bool:
+    def _needs_bootstrap(self, group: Group) -> bool:
         """Return whether the group still needs bootstrapping, by a fresh read, since the cached record may be stale."""
         latest = self._records.read().find(group.name)
         return latest is not None and latest.id == group.id and not latest.is_founded
@@ -117,13 +117,13 @@ class GroupNode:
         member, clients = self._options.member, self._options.clients
         listen = Address.parse(member.listen)
         reached = Address.parse(member.advertise or member.listen)
-        noted = group.addresses.get(self._me.name)
-        port = None if noted is None else Address.parse(noted).port
+        recorded = group.addresses.get(self._me.name)
+        port = None if recorded is None else Address.parse(recorded).port
         if port is None or not is_free(port, listen.host):
             port = free_ports(1, listen.host)[0]
         address = str(Address(reached.host, port))
-        if address != noted:
-            self._records.note_address(group, self._me.name, address)
+        if address != recorded:
+            self._records.record_address(group, self._me.name, address)
         make_directory(self._folder.parent)
         return NodeOptions(
             replace(

@@ -22,7 +22,7 @@ from duckraft.engine.consensus.coordination.groups import (
     no_such_group,
     node_of_member,
 )
-from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
+from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.errors import Error, OperationalError
 from duckraft.engine.gateway.services.access_control import EMBEDDED
 from duckraft.engine.gateway.services.groups import GroupSession, GroupState
@@ -30,14 +30,14 @@ from duckraft.engine.gateway.services.sessions import Client
 
 from ..links.identity import Credentials, NodeIdentity
 from ..options import NodeOptions
-from ..repeating import Repeating
+from ..periodic_task import PeriodicTask
 from .condition import Condition, ask_condition
-from .guest import Guest
+from .group_client import Guest
+from .maintenance import GroupMaintenance, MetadataGroupView
 from .supervisor import Supervisor
-from .upkeep import Home, Upkeep
 
 _STEP_S = 0.05
-_LOOK_S = 0.3
+_POLL_S = 0.3
 _CONDITION_S = 3.0
 _ANSWER_S = 1.0
 """A node has this long to respond before another node is asked for the primary."""
@@ -62,7 +62,7 @@ class NodeGroups:
         options: NodeOptions,
         records: GroupRecords,
         may_everything: Callable[[Client], bool],
-        home: Home,
+        home: MetadataGroupView,
     ) -> None:
         self._me = me
         self._credentials = credentials
@@ -79,9 +79,9 @@ class NodeGroups:
         """Called when the link to a process of a group fails."""
         self._known = records.read(serializable=True)
         self._supervisor = Supervisor(me, options, records, self._known)
-        self._looking = Repeating("groups' primaries", self._look, _LOOK_S)
-        self._upkeep = Upkeep(home, records, self.guests)
-        self._following = KeptMirror("groups", records.follow, self._take)
+        self._looking = PeriodicTask("groups' primaries", self._tick, _POLL_S)
+        self._upkeep = GroupMaintenance(home, records, self.guests)
+        self._following = MirrorThread("groups", records.follow, self._take)
 
     def close(self) -> None:
         """Close the sessions in the groups, and stop the local group processes gracefully. This is idempotent."""
@@ -199,7 +199,7 @@ class NodeGroups:
         """Return this node's clients for all groups that have been bootstrapped."""
         return [self._guest(group) for group in self._known.groups if group.is_founded]
 
-    def _look(self) -> None:
+    def _tick(self) -> None:
         with self._lock:
             guests = list(self._guests.values())
         for guest in guests:
@@ -226,8 +226,8 @@ class NodeGroups:
         return replace(client, user="", identity="", role="", node=self._me.name, protocol=protocol)
 
     def _state(self, group: Group) -> GroupState:
-        told = self._guest(group).standing() if group.is_founded else ()
-        present = {node_of_member(one.name) for one in told if one.is_present}
-        primary = next((node_of_member(one.name) for one in told if one.is_primary), None)
+        members = self._guest(group).standing() if group.is_founded else ()
+        present = {node_of_member(one.name) for one in members if one.is_present}
+        primary = next((node_of_member(one.name) for one in members if one.is_primary), None)
         there = tuple(node for node in group.nodes if node in present)
         return GroupState(group.name, group.nodes, primary, there, group.is_formed)

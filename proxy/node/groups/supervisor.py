@@ -17,10 +17,10 @@ from duckraft.engine.errors import StoreUnavailableError
 from ..directory import GROUPS_NAME
 from ..links.identity import NodeIdentity
 from ..options import NodeOptions
-from ..repeating import Repeating
+from ..periodic_task import PeriodicTask
 from .group_node import GroupNode
 
-_LOOK_S, _STEADY_LOOK_S = 0.2, 1.0
+_POLL_S, _STEADY_POLL_S = 0.2, 1.0
 
 log = logging.getLogger("duckraft.groups")
 
@@ -40,7 +40,7 @@ class Supervisor:
         self.known = known
         """The owner replaces these group records when it learns of changes."""
         self._processes: dict[str, GroupNode] = {}
-        self._repeating = Repeating("groups' processes", self.look, _LOOK_S)
+        self._repeating = PeriodicTask("groups' processes", self.look, _POLL_S)
 
     def processes(self) -> int:
         """Return the number of this node's processes, including the main one."""
@@ -74,7 +74,7 @@ class Supervisor:
             with suppress(StoreUnavailableError):  # The other groups may not need the store.
                 self._processes[group.id].look(group, 1 + len(mine))
         is_steady = all(group.is_founded and self._processes[id_].is_running for id_, group in mine.items())
-        self._repeating.interval_s = _STEADY_LOOK_S if is_steady else _LOOK_S
+        self._repeating.interval_s = _STEADY_POLL_S if is_steady else _POLL_S
 
     def _stop(self, ids: list[str]) -> None:
         """Stop processes one at a time: a transaction paused by one's quiesce would keep another from draining."""

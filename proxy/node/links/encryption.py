@@ -21,7 +21,7 @@ from duckraft.engine.lazy import dataclass
 from ...tls import server_context
 from .identity import NodeTls
 
-_LOOKS, _LOOK_S = 100, 0.01
+_CLOSE_POLLS, _CLOSE_POLL_S = 100, 0.01
 """`close` polls this many times, at this interval. The event loop may never report the end of some connections."""
 
 
@@ -34,7 +34,7 @@ class Encrypted:
 
     plain: socket.socket
     binding: bytes
-    network: End
+    network: BridgeEnd
 
 
 class Encryption:
@@ -49,12 +49,12 @@ class Encryption:
         for context in (self._acceptor, self._dialer):
             context.minimum_version = ssl.TLSVersion.TLSv1_3
         self._mine = _fingerprint(_first_certificate(tls))
-        self._open: set[End] = set()
+        self._open: set[BridgeEnd] = set()
 
     async def encrypt(self, sock: socket.socket, *, is_dialer: bool) -> Encrypted:
         """Start TLS on `sock`, which the result then owns. Raises OperationalError."""
         loop = asyncio.get_running_loop()
-        network = End(self._open)
+        network = BridgeEnd(self._open)
         try:
             if is_dialer:
                 await loop.create_connection(lambda: network, sock=sock, ssl=self._dialer, server_hostname="")
@@ -69,10 +69,10 @@ class Encryption:
             raise
         return Encrypted(plain, self._mine + theirs if is_dialer else theirs + self._mine, network)
 
-    async def _bridge(self, network: End) -> socket.socket:
+    async def _bridge(self, network: BridgeEnd) -> socket.socket:
         """Return a local socket whose data is relayed to and from `network`."""
         plain, inner = socket.socketpair()
-        local = End(self._open, network)
+        local = BridgeEnd(self._open, network)
         try:
             plain.setblocking(False)
             await asyncio.get_running_loop().create_unix_connection(lambda: local, sock=inner)
@@ -91,24 +91,24 @@ class Encryption:
 
     async def close(self) -> None:
         """End all connections at once."""
-        for _ in range(_LOOKS):
+        for _ in range(_CLOSE_POLLS):
             # Abort in every round, because an abandoned handshake may have completed meanwhile.
             for end in list(self._open):
                 end.abort()
             await asyncio.sleep(0)
             if not self._open:
                 return
-            await asyncio.sleep(_LOOK_S)
+            await asyncio.sleep(_CLOSE_POLL_S)
 
 
-class End(asyncio.Protocol):
-    """An `End` is one side of the bridge. It forwards received data to the other side, with backpressure.
+class BridgeEnd(asyncio.Protocol):
+    """An `BridgeEnd` is one side of the bridge. It forwards received data to the other side, with backpressure.
 
     `open_` is the set of all open ends. `other` is None for the network side, which starts first and waits for the
     local side.
     """
 
-    def __init__(self, open_: set[End], other: End | None = None) -> None:
+    def __init__(self, open_: set[BridgeEnd], other: BridgeEnd | None = None) -> None:
         self.other = other
         self.failure: Exception | None = None
         """This is the error that ended the connection, if any."""

@@ -17,13 +17,13 @@ from enum import IntEnum
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.lazy import dataclass
 
-from .packing import Packer, unpack
+from .compression import Compressor, unpack
 
 PIECE_BYTES = 1 << 18
 """This is the maximum size of a frame's body."""
 MESSAGE_BYTES_MAX = 256 << 20
 
-_KEPT_BYTES = 32 << 20
+_RETAINED_BYTES_MAX = 32 << 20
 """A reassembly buffer larger than this is freed after use."""
 _MORE, _PACKED = 1, 2
 """These flags mean that the message continues in the next frame, and that the body is compressed."""
@@ -87,7 +87,7 @@ def frame(kind: Kind, body: bytes | memoryview = b"", channel: int = 0, flags: i
     return b"".join((checked, _checksum(checked, body).to_bytes(4, "little"), body))
 
 
-def message_frames(payload: bytes, channel: int = 0, packer: Packer | None = None) -> Iterator[bytes]:
+def message_frames(payload: bytes, channel: int = 0, packer: Compressor | None = None) -> Iterator[bytes]:
     """Yield the frames of a message lazily. `packer` compresses them where that pays off."""
     if len(payload) <= PIECE_BYTES:
         yield _piece(payload, channel, 0, packer)
@@ -98,7 +98,7 @@ def message_frames(payload: bytes, channel: int = 0, packer: Packer | None = Non
         yield _piece(view[begin:end], channel, _MORE if end < len(payload) else 0, packer)
 
 
-def _piece(body: bytes | memoryview, channel: int, flags: int, packer: Packer | None) -> bytes:
+def _piece(body: bytes | memoryview, channel: int, flags: int, packer: Compressor | None) -> bytes:
     packed = packer.pack(body) if packer is not None else None
     if packed is not None:
         body, flags = packed, flags | _PACKED
@@ -135,7 +135,7 @@ class Assembler:
         with memoryview(self._buffer) as view:
             message = bytes(view[: self._bytes])
         self._bytes = 0
-        if len(self._buffer) > _KEPT_BYTES:
+        if len(self._buffer) > _RETAINED_BYTES_MAX:
             self._buffer = bytearray()
         return message
 

@@ -9,7 +9,7 @@ The module uses no socket or clock. Nothing secret is sent, and a proof is valid
 proof covers both certificates, so a man in the middle cannot relay it. Any mismatch raises an actionable
 OperationalError.
 
-`greeting.py` transports the frames, and `identity.py` detects name conflicts.
+`handshake_io.py` transports the frames, and `identity.py` detects name conflicts.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ OLDEST, NEWEST = 1, 1
 """This program supports this range of protocol versions."""
 GREETING_BYTES_MAX = 4096
 """This limits the size of a frame from an unauthenticated peer."""
-ITSELF = "55006"
+SELF_CONNECTION = "55006"
 """This SQLSTATE reports that a node has connected to itself or to a copy of itself."""
 _NONCE_BYTES = 32
 _TEXT_MAX = 200
@@ -64,16 +64,19 @@ class Hello:
     def parse(cls, data: bytes) -> Hello:
         """Parse a greeting, ignoring unknown keys, which come from newer versions."""
         try:
-            told = json.loads(data)
+            fields = json.loads(data)
             return cls(
                 NodeIdentity(
-                    _text(told, "cluster"), _number(told, "number"), _text(told, "name"), _text(told, "id")
+                    _text(fields, "cluster"),
+                    _number(fields, "number"),
+                    _text(fields, "name"),
+                    _text(fields, "id"),
                 ),
-                Purpose(_text(told, "purpose")),
-                _text(told, "service"),
-                _number(told, "oldest"),
-                _number(told, "newest"),
-                _text(told, "program"),
+                Purpose(_text(fields, "purpose")),
+                _text(fields, "service"),
+                _number(fields, "oldest"),
+                _number(fields, "newest"),
+                _text(fields, "program"),
             )
         except (ValueError, TypeError, KeyError, RecursionError):
             raise violation("malformed greeting") from None
@@ -103,7 +106,7 @@ class Handshake:
     def hello(self) -> bytes:
         """Return the body of this side's greeting. The acceptor must first have received the peer's."""
         me = self._me
-        told = {
+        fields = {
             "oldest": OLDEST,
             "newest": NEWEST,
             "program": __version__,
@@ -115,7 +118,7 @@ class Handshake:
             "service": self._service,
             "nonce": secrets.token_hex(_NONCE_BYTES),
         }
-        self._said = json.dumps(told).encode()
+        self._said = json.dumps(fields).encode()
         return self._said
 
     def hear(self, data: bytes) -> Hello:
@@ -158,7 +161,7 @@ class Handshake:
         if other.id == me.id:
             raise OperationalError(
                 "the node has connected to itself, or to a copy of its data directory",
-                sqlstate=ITSELF,
+                sqlstate=SELF_CONNECTION,
                 hint="Check the addresses of the other nodes. Do not copy a data directory to create a new node.",
             )
         if JOINING not in (me.number, other.number) and other.cluster != me.cluster:
@@ -182,15 +185,15 @@ class Handshake:
         return hmac.digest(self._secret, proved, "sha256")
 
 
-def _text(told: Any, name: str) -> str:
-    value = told[name]
+def _text(fields: Any, name: str) -> str:
+    value = fields[name]
     if not isinstance(value, str) or len(value) > _TEXT_MAX or not value.isprintable():
         raise ValueError(name)
     return value
 
 
-def _number(told: Any, name: str) -> int:
-    value = told[name]
+def _number(fields: Any, name: str) -> int:
+    value = fields[name]
     if type(value) is not int or not 0 <= value < 1 << 31:
         raise ValueError(name)
     return value

@@ -64,8 +64,8 @@ class Credentials:
             )
 
 
-class Acquaintances:
-    """`Acquaintances` remembers authenticated nodes, so that no other node can take their numbers or names."""
+class PeerRegistry:
+    """`PeerRegistry` remembers authenticated nodes, so that no other node can take their numbers or names."""
 
     def __init__(self, me: NodeIdentity) -> None:
         self._known: dict[int, NodeIdentity] = {me.number: me} if me.number else {}
@@ -77,9 +77,9 @@ class Acquaintances:
             if known.id == node.id and known.number == node.number:
                 continue
             if known.number == node.number:
-                raise _taken(f"the number {node.number}", known, node)
+                raise _conflict_error(f"the number {node.number}", known, node)
             if known.name == node.name:
-                raise _taken(f'the name "{node.name}"', known, node)
+                raise _conflict_error(f'the name "{node.name}"', known, node)
         if node.number != JOINING and node.number not in self._gone:
             self._known[node.number] = node
 
@@ -94,7 +94,7 @@ class Acquaintances:
         self._known.pop(number, None)
 
 
-def _taken(what: str, known: NodeIdentity, node: NodeIdentity) -> OperationalError:
+def _conflict_error(what: str, known: NodeIdentity, node: NodeIdentity) -> OperationalError:
     return OperationalError(
         f"{what} belongs to another node",
         sqlstate="42710",

@@ -18,7 +18,7 @@ from contextlib import suppress
 from duckraft.engine.errors import Error
 
 from ...server import Address
-from .connecting import Connector
+from .connector import Connector
 from .handshake import Purpose
 from .wire import SHORT_BYTES, Contact, Wire
 

@@ -38,11 +38,11 @@ from duckraft.engine.threads import start_thread
 
 from ...server import Address
 from . import requests
-from .connecting import Connected, Connector, unreachable
+from .connector import Connected, Connector, unreachable
 from .handshake import Hello, Purpose
-from .identity import JOINING, Acquaintances, Credentials, NodeIdentity
+from .identity import JOINING, Credentials, NodeIdentity, PeerRegistry
 from .link import Link
-from .listening import Listener
+from .listener import Listener
 from .services import RequestHandler, Services, SocketHandler
 from .wire import Contact, Wire
 
@@ -60,15 +60,15 @@ _TICK, _QUIET = 1 / 10, 1 / 5
 
 Members send status reports more often than that (`reports.py`).
 """
-_ASLEEP = 1 / 3
+_STALLED = 1 / 3
 """If ticks are this fraction of `silence_s` apart, this process was stalled and cannot judge its peers' silence."""
 
 log = logging.getLogger("duckraft.node")
 
 
 @dataclass(eq=False, slots=True)
-class _Neighbour:
-    """A `_Neighbour` holds all connections to one peer.
+class _PeerConnections:
+    """A `_PeerConnections` holds all connections to one peer.
 
     `link` is the outgoing link, if the peer's address is known, and `keeping` is the task that maintains it. `accepted`
     holds the incoming message connections, and `sockets` those of requests and other protocols.
@@ -132,7 +132,7 @@ class Links:
         self._waiting_bytes_max = waiting_bytes_max
         self._services = Services()
         self._handlers: dict[int, MessageHandler] = {}
-        self._neighbours: dict[int, _Neighbour] = {}
+        self._neighbours: dict[int, _PeerConnections] = {}
         self._tasks: set[asyncio.Task[None]] = set()
         self._closed = False
         self._lock = threading.Lock()
@@ -154,7 +154,7 @@ class Links:
         async def adopt() -> None:
             invariant(self.me.number == JOINING, "a node joins once")
             self._connector.me = me
-            self._connector.acquaintances = Acquaintances(me)
+            self._connector.acquaintances = PeerRegistry(me)
 
         self._wait_for(adopt())
 
@@ -285,7 +285,7 @@ class Links:
         The socket is shut down when the peer falls silent or this object is closed.
         """
         sock = self._open(to, Purpose.SOCKET, name, timeout_s)
-        requests.introduce(sock, argument, timeout_s)
+        requests.send_argument(sock, argument, timeout_s)
         return sock
 
     def close(self) -> None:
@@ -360,8 +360,8 @@ class Links:
             node.cut("this node is shutting down")
         await self._connector.close()
 
-    def _neighbour(self, number: int) -> _Neighbour:
-        return self._neighbours.setdefault(number, _Neighbour())
+    def _neighbour(self, number: int) -> _PeerConnections:
+        return self._neighbours.setdefault(number, _PeerConnections())
 
     def _address(self, to: int | str) -> tuple[Address, int | None]:
         if isinstance(to, str):
@@ -441,7 +441,7 @@ class Links:
             return
         self._ticking = self._loop.call_later(_TICK * self._silence_s, self._tick)
         now = time.monotonic()
-        if now - self._ticked_at > _ASLEEP * self._silence_s:
+        if now - self._ticked_at > _STALLED * self._silence_s:
             self._awake_at = now  # Data that arrived during the stall has yet to be read.
         self._ticked_at = now
         for node in self._neighbours.values():

@@ -2,7 +2,7 @@
 
 The response is a stream of byte strings that is produced as it is read, so a slow reader applies backpressure and
 memory stays bounded. An error on the peer is raised here with its SQLSTATE. A connection lost before the end raises
-OperationalError (08006) with `outcome_known` False. `connecting.py` establishes the connection.
+OperationalError (08006) with `outcome_known` False. `connector.py` establishes the connection.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from contextlib import closing, contextmanager, suppress
 
 from duckraft.engine.errors import Error, InternalError, OperationalError
 
+from .compression import Compressor
 from .frames import (
     HEADER_BYTES,
     MESSAGE_BYTES_MAX,
@@ -26,8 +27,7 @@ from .frames import (
     message_frames,
     violation,
 )
-from .greeting import error_frame, told_error
-from .packing import Packer
+from .handshake_io import decode_error, error_frame
 
 _ARGUMENT_TIMEOUT_S = 30.0
 _STALLED_S = 600.0
@@ -38,16 +38,16 @@ _BLOCKED_S = 0.0002
 log = logging.getLogger("duckraft.node")
 
 
-class Gone(ConnectionError):  # noqa: N818  (not an error of ours)
+class PeerDisconnected(ConnectionError):  # noqa: N818  (not an error of ours)
     """The peer has disconnected. This is a separate class because a handler may raise OSError too."""
 
 
 class Sender:
-    """A `Sender` writes to a blocking socket, and raises `Gone` if the peer has disconnected."""
+    """A `Sender` writes to a blocking socket, and raises `PeerDisconnected` if the peer has disconnected."""
 
     def __init__(self, sock: socket.socket) -> None:
         self._socket = sock
-        self._packer = Packer()
+        self._packer = Compressor()
 
     def message(self, payload: bytes) -> None:
         """Send a message. Raises OperationalError (54000) for one that is too long, before anything is sent."""
@@ -68,7 +68,7 @@ class Sender:
         try:
             self._socket.sendall(data)
         except OSError as error:
-            raise Gone(error.strerror or str(error)) from None
+            raise PeerDisconnected(error.strerror or str(error)) from None
 
 
 class Answer(Iterator[bytes]):
@@ -105,11 +105,11 @@ class Answer(Iterator[bytes]):
         self.close()
 
     def _next(self) -> bytes | None:
-        with _told_if_lost():
+        with _translate_socket_errors():
             while True:
                 header, body = _read_frame(self._socket)
                 if header.kind is Kind.ERROR:
-                    raise told_error(body)
+                    raise decode_error(body)
                 if header.kind is Kind.END:
                     if self.reuse is not None:
                         self._is_open = False
@@ -125,16 +125,16 @@ def ask(sock: socket.socket, request: bytes, timeout_s: float) -> Answer:
     """Send a request and return the response, which owns the socket. `timeout_s` applies to each piece."""
     answer = Answer(sock)
     sock.settimeout(timeout_s)
-    with _told_if_lost():
+    with _translate_socket_errors():
         Sender(sock).message(request)
     return answer
 
 
-def introduce(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
+def send_argument(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
     """Send the argument that precedes another protocol, and leave the socket in blocking mode."""
     sock.settimeout(timeout_s)
     try:
-        with _told_if_lost():
+        with _translate_socket_errors():
             Sender(sock).message(argument)
     except BaseException:
         sock.close()
@@ -142,11 +142,11 @@ def introduce(sock: socket.socket, argument: bytes, timeout_s: float) -> None:
     sock.settimeout(None)
 
 
-def argument(sock: socket.socket) -> bytes:
+def read_argument(sock: socket.socket) -> bytes:
     """Read a request, or the argument that precedes another protocol, and no byte more. Raises errors.Error."""
     sock.settimeout(_ARGUMENT_TIMEOUT_S)
     assembler = Assembler()
-    with _told_if_lost():
+    with _translate_socket_errors():
         while True:
             header, body = _read_frame(sock)
             if header.kind is not Kind.DATA:
@@ -158,9 +158,9 @@ def argument(sock: socket.socket) -> bytes:
 def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) -> None:
     """Answer requests until the peer is done, then close the socket. Handler errors are sent to the peer."""
     sender = Sender(sock)
-    with closing(sock), suppress(Gone):
+    with closing(sock), suppress(PeerDisconnected):
         try:
-            request = argument(sock)
+            request = read_argument(sock)
             while True:
                 sender = Sender(sock)  # The pause between requests must not count as a slow network.
                 sock.settimeout(_STALLED_S)
@@ -168,10 +168,10 @@ def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) ->
                     sender.message(piece)
                 sender.frame(frame(Kind.END))
                 try:
-                    request = argument(sock)
+                    request = read_argument(sock)
                 except Error:  # The connection was closed, or has been idle for too long.
                     return
-        except Gone:
+        except PeerDisconnected:
             raise
         except Error as error:
             sender.frame(error_frame(error, PIECE_BYTES))
@@ -184,7 +184,7 @@ def respond(sock: socket.socket, handler: Callable[[bytes], Iterable[bytes]]) ->
 
 
 @contextmanager
-def _told_if_lost() -> Iterator[None]:
+def _translate_socket_errors() -> Iterator[None]:
     """Convert socket errors to OperationalError (08006)."""
     try:
         yield

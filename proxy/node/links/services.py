@@ -14,7 +14,7 @@ from duckraft.engine.lazy import dataclass
 
 from ...workers import Workers
 from . import requests
-from .connecting import Connected
+from .connector import Connected
 from .handshake import Hello, Purpose
 from .identity import JOINING, NodeIdentity
 
@@ -90,7 +90,7 @@ class Services:
 
 def _hand_over(sock: socket.socket, peer: Peer, handler: SocketHandler) -> None:
     try:
-        argument = requests.argument(sock)
+        argument = requests.read_argument(sock)
         sock.settimeout(None)
         handler(peer, argument, sock)
     except (Error, OSError) as error:

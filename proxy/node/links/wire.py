@@ -22,8 +22,8 @@ from functools import partial
 from duckraft.engine.errors import Error
 from duckraft.engine.lazy import dataclass
 
+from .compression import Compressor
 from .frames import MESSAGE_BYTES_MAX, Assembler, FrameReader, Header, Kind, frame, message_frames, violation
-from .packing import Packer
 
 SHORT_BYTES = 16 << 10
 """Longer messages have a connection of their own."""
@@ -70,7 +70,7 @@ class Wire:
         self._on_lost = on_lost
         self._reader = FrameReader()
         self._assembler = Assembler()
-        self._packer = Packer()
+        self._packer = Compressor()
         self._lock = threading.Lock()
         """This lock guards the attributes below."""
         self._waiting: deque[tuple[int, Iterator[bytes]]] = deque()

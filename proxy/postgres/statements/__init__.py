@@ -1,5 +1,5 @@
 """This package implements the statements on protocol state: cursors, prepared statements and client-side COPY."""
 
-from .finding import find
+from .recognizer import find
 
 __all__ = ["find"]

@@ -22,7 +22,7 @@ from duckraft.engine.postgres.pg_catalog.types import (
     NUMERIC,
     TEXT,
     VARCHAR,
-    told_type,
+    pg_type_and_modifier,
 )
 from duckraft.engine.storage.duck import Value
 from duckraft.engine.types import Column
@@ -54,7 +54,7 @@ class BinaryReader:
         self._table = table
         self._columns = tuple(column.name for column in columns)
         self._types = tuple(column.type for column in columns)
-        self._oids = [told_type(column.declared or column.type)[0].oid for column in columns]
+        self._oids = [pg_type_and_modifier(column.declared or column.type)[0].oid for column in columns]
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
         self._wanted_bytes = 0
@@ -75,13 +75,13 @@ class BinaryReader:
         if self._has_begun and not self._ended:
             position = self._take_rows(block, position, rows)
         if last and not self._ended and (position < len(block) or not self._has_begun):
-            raise self._wrong("unexpected EOF in COPY data")
+            raise self._format_error("unexpected EOF in COPY data")
         if self._ended and position < len(block):
-            raise self._wrong("received copy data after EOF marker")
+            raise self._format_error("received copy data after EOF marker")
         self._waiting = [block[position:]]
         self._waiting_bytes = len(block) - position
         if self._waiting_bytes > _LONGEST_TUPLE_BYTES:
-            raise self._wrong("the row is too long", sqlstate="54000")
+            raise self._format_error("the row is too long", sqlstate="54000")
         self._wanted_bytes = max(_BLOCK_BYTES, 2 * self._waiting_bytes)
         if rows:
             yield self._batch(rows)
@@ -89,14 +89,14 @@ class BinaryReader:
     def _begin(self, block: bytes) -> int:
         """Parse the file header and return the offset after it, or 0 if it is incomplete."""
         if block[: len(_MARK)] != _MARK[: len(block)]:
-            raise self._wrong("COPY file signature not recognized")
+            raise self._format_error("COPY file signature not recognized")
         if len(block) < len(SIGNATURE):
             return 0
         flags, extension = _HEADER.unpack_from(block, len(_MARK))
         if flags & 0xFFFF0000:
-            raise self._wrong("unrecognized critical flags in COPY file header")
+            raise self._format_error("unrecognized critical flags in COPY file header")
         if extension < 0 or extension > _LONGEST_TUPLE_BYTES:
-            raise self._wrong("invalid COPY file header (wrong length)")
+            raise self._format_error("invalid COPY file header (wrong length)")
         if len(block) < len(SIGNATURE) + extension:
             return 0
         self._has_begun = True
@@ -115,7 +115,7 @@ class BinaryReader:
                     self._ended = True
                     return position
                 self._row += 1
-                raise self._wrong(f"row field count is {count}, expected {len(columns)}")
+                raise self._format_error(f"row field count is {count}, expected {len(columns)}")
             row: list[bytes | None] = []
             for _ in columns:
                 if position + 4 > size:
@@ -128,7 +128,7 @@ class BinaryReader:
                 elif length == -1:
                     row.append(None)
                 else:
-                    raise self._wrong("invalid field size")
+                    raise self._format_error("invalid field size")
             if position > size:
                 return end
             rows.append(row)
@@ -159,7 +159,7 @@ class BinaryReader:
         nothing = b"\0" * width
         for row, value in enumerate(raw):
             if value is not None and len(value) != width:
-                raise self._wrong_value("incorrect binary data format", row, index, "22P03")
+                raise self._value_error("incorrect binary data format", row, index, "22P03")
         data = np.frombuffer(b"".join([nothing if value is None else value for value in raw]), kind)
         missing = np.fromiter((value is None for value in raw), bool, len(raw))
         return pa.array(data.astype(data.dtype.newbyteorder("=")), mask=missing)
@@ -171,15 +171,15 @@ class BinaryReader:
             return text_of(_decoded(raw, self._oids[index]))
         except Error as error:
             state = error.sqlstate if error.sqlstate != "08P01" else "22P03"
-            raise self._wrong_value(error.message, row, index, state) from None
+            raise self._value_error(error.message, row, index, state) from None
 
-    def _wrong_value(self, message: str, row: int, index: int, state: str) -> DataError:
+    def _value_error(self, message: str, row: int, index: int, state: str) -> DataError:
         """Return the error for an invalid value. `row` is its zero-based index in the batch."""
         return bad_line(
             self._table, self._first_row + row, message, column=self._columns[index], sqlstate=state
         )
 
-    def _wrong(self, message: str, *, column: str | None = None, sqlstate: str = "22P04") -> DataError:
+    def _format_error(self, message: str, *, column: str | None = None, sqlstate: str = "22P04") -> DataError:
         return bad_line(self._table, self._row, message, column=column, sqlstate=sqlstate)
 
     def _batch(self, rows: list[list[bytes | None]]) -> pa.RecordBatch:

@@ -183,11 +183,11 @@ def check_bounds(batch: pa.RecordBatch, targets: Sequence[Target], *, rounds: bo
             try:
                 bound.fits(text)
             except DataError as error:
-                told = bad_line(
+                line_error = bad_line(
                     target.table, line, error.message, column=target.column.name, sqlstate=error.sqlstate
                 )
-                told.hint = error.hint
-                raise told from None
+                line_error.hint = error.hint
+                raise line_error from None
 
 
 def is_array(kind: str) -> bool:

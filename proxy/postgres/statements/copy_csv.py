@@ -184,10 +184,10 @@ class CsvReader(LineReader):
         if len(quotes) % 2:
             return False
         before = np.concatenate(([self._newline[-1]], data[:-1]))
-        behind = np.concatenate((data[1:], [self._newline[0]]))
+        after = np.concatenate((data[1:], [self._newline[0]]))
         ends = (self._delimiter[0], *self._newline, self._quote[0])
         opening = before[quotes[::2]]
-        closing = behind[quotes[1::2]]
+        closing = after[quotes[1::2]]
         return bool(np.isin(opening, ends).all() and np.isin(closing, ends).all())
 
     def arrow(self, block: bytes, names: list[str]) -> pa.Table:

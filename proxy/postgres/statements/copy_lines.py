@@ -14,8 +14,8 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.storage.text_files.cleaning import without_end
-from duckraft.engine.storage.text_files.encoding import looks_like, refusal
+from duckraft.engine.storage.text_files.clean_copy import strip_eof_padding
+from duckraft.engine.storage.text_files.encoding import detect_encoding, not_utf8_error
 
 from .copy_rows import LINE, bad_line, column_name
 from .copy_syntax import CopyOptions
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 BLOCK_BYTES = 1 << 20
 """Input is buffered until this many bytes can be parsed at once."""
 _LONGEST_RECORD_BYTES = 1 << 28
-_MARK = b"\xef\xbb\xbf"
+_BOM = b"\xef\xbb\xbf"
 END = b"\\."
 """This line marks the end of the data."""
 
@@ -71,8 +71,12 @@ class LineReader:
             return
         block = b"".join(self._waiting)
         if not self._has_begun:
-            block = self._beginning(block)
-        if last and (ended := without_end(block)) != block and (not ended or ended.endswith((b"\n", b"\r"))):
+            block = self._strip_bom(block)
+        if (
+            last
+            and (ended := strip_eof_padding(block)) != block
+            and (not ended or ended.endswith((b"\n", b"\r")))
+        ):
             block = ended  # The end marker is on its own line, so it is not a value.
         if not self._newline:
             self._newline = self.find_newline(block, last=last)
@@ -90,8 +94,8 @@ class LineReader:
         if block and self._skips_header:
             block = self._without_header(block)
         if block:
-            batch = self._plain(block)
-            yield batch if batch is not None else self._exact(block)
+            batch = self._parse_fast(block)
+            yield batch if batch is not None else self._parse_exact(block)
 
     def is_blank(self, _fields: Sequence[Field], /) -> bool:
         """Return whether a record is skipped as blank."""
@@ -125,20 +129,20 @@ class LineReader:
                 self._line + 1, f"invalid byte sequence for encoding: {error.reason}", sqlstate="22021"
             ) from None
 
-    def _beginning(self, block: bytes) -> bytes:
+    def _strip_bom(self, block: bytes) -> bytes:
         """Strip a byte order mark from the first block. Raises DataError if it looks like UTF-16 or UTF-32.
 
         psql drops the rest of a line after a zero byte, so almost nothing of such a file arrives.
         """
         self._has_begun = True
-        found = looks_like(block[:BLOCK_BYTES])
+        found = detect_encoding(block[:BLOCK_BYTES])
         if found.startswith(("utf-16", "utf-32")):
-            raise refusal(
+            raise not_utf8_error(
                 f'the data for COPY "{self._table}"',
                 found,
                 "Save the file as UTF-8, or have the server read it: COPY … FROM 'file' (ENCODING 'utf-16').",
             )
-        return block.removeprefix(_MARK)
+        return block.removeprefix(_BOM)
 
     def find_newline(self, block: bytes, *, last: bool) -> bytes:
         """Return the terminator of the first line, or no bytes if more input is needed to tell."""
@@ -176,7 +180,7 @@ class LineReader:
                 return end
         return len(block)
 
-    def _plain(self, block: bytes) -> pa.RecordBatch | None:
+    def _parse_fast(self, block: bytes) -> pa.RecordBatch | None:
         """Parse a block on the fast path, or return None if Arrow would not parse it correctly."""
         import pyarrow as pa
 
@@ -184,7 +188,7 @@ class LineReader:
         has_backslash = b"\\" in block
         if (
             b"\0" in block
-            or block.startswith((_MARK, self._newline))
+            or block.startswith((_BOM, self._newline))
             or self._newline == b"\r"
             or (has_backslash and END in block)
             or not self._has_one_newline(block)
@@ -230,7 +234,7 @@ class LineReader:
         pairs = block.count(b"\r\n")
         return block.count(b"\r") == pairs == block.count(b"\n")
 
-    def _exact(self, block: bytes) -> pa.RecordBatch:
+    def _parse_exact(self, block: bytes) -> pa.RecordBatch:
         """Parse a block field by field. Raises DataError."""
         import pyarrow as pa
 

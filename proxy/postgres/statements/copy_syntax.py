@@ -69,8 +69,8 @@ class CopyText:
 
 
 @dataclass(slots=True)
-class _Given:
-    """`_Given` collects options during parsing and rejects duplicates."""
+class _ParsedOptions:
+    """`_ParsedOptions` collects options during parsing and rejects duplicates."""
 
     values: dict[str, Any] = field(default_factory=dict)
 
@@ -86,7 +86,7 @@ def parse_copy(sql: str) -> CopyText | None:
     """Parse a COPY, or return None if it uses neither STDIN nor STDOUT. Raises errors.Error."""
     words = Words(sql, _USAGE)
     words.expect("COPY")
-    given = _Given()
+    given = _ParsedOptions()
     if words.take("BINARY"):
         given.put("format", "binary", words)
     name: tuple[str, ...] = ()
@@ -142,7 +142,7 @@ def _string(words: Words) -> str:
     return text_of(lexeme)
 
 
-def _new_options(words: Words, given: _Given) -> None:
+def _new_options(words: Words, given: _ParsedOptions) -> None:
     words.expect("(")
     while True:
         name = words.name().lower()
@@ -163,7 +163,7 @@ def _new_options(words: Words, given: _Given) -> None:
     words.expect(")")
 
 
-def _old_options(words: Words, given: _Given) -> None:
+def _old_options(words: Words, given: _ParsedOptions) -> None:
     while word := words.take_one(
         "BINARY",
         "CSV",

@@ -48,8 +48,8 @@ class TextReader(LineReader):
             ended = _ENDED.match(line) if END in line else None
             if ended is not None:
                 self._ended = True
-                line, behind = ended.groups()
-                if behind or not is_finished:
+                line, after = ended.groups()
+                if after or not is_finished:
                     raise self.error(self._line + 1, "end-of-copy marker corrupt")
                 if not line:
                     return

@@ -66,7 +66,7 @@ class Cursor:
         self.position += 0 if batch is None else batch.num_rows
         return batch
 
-    def pass_over(self, count: int) -> int:
+    def skip(self, count: int) -> int:
         """Skip up to `count` rows and return how many were skipped. Raises errors.Error."""
         passed = 0
         while passed < count:
@@ -230,9 +230,9 @@ class Fetch(Statement):
         if skipped < 0 or self._count < 0:
             raise _only_forward()
         if self._verb == "MOVE":
-            moved = cursor.pass_over(self._count) if cursor.pass_over(skipped) == skipped else 0
+            moved = cursor.skip(self._count) if cursor.skip(skipped) == skipped else 0
             return Result((), f"MOVE {moved}", rowcount=moved)
-        cursor.pass_over(skipped)
+        cursor.skip(skipped)
         columns = cursor.result.columns
         if not cursor.result.comes_as_arrow:
             return Result(columns, "FETCH", source=_Rows(cursor, self._count))

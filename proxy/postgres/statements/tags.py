@@ -7,7 +7,7 @@ from string import digits
 from duckraft.engine.gateway.results.result import Result
 
 _COUNTING = frozenset({"SELECT", "FETCH"})
-_NOT_POSTGRESQLS = frozenset({"PRAGMA", "CALL", "EXECUTE"})
+_REPORTED_AS_SELECT = frozenset({"PRAGMA", "CALL", "EXECUTE"})
 """When these DuckDB statements return rows, they are reported as SELECT."""
 
 
@@ -16,12 +16,12 @@ def tag(result: Result, sent: int) -> str:
     name = result.tag
     if name == "TRUNCATE":
         return "TRUNCATE TABLE"
-    if result.columns and name in _NOT_POSTGRESQLS:
+    if result.columns and name in _REPORTED_AS_SELECT:
         name = "SELECT"
     return f"{name} {sent}" if name in _COUNTING else name
 
 
 def tag_of_no_rows(result: Result) -> str:
     """Return the command tag for executing a portal again after all its rows were sent."""
-    told = tag(result, 0)
-    return f"{told.rstrip(digits)}0" if told[-1:].isdigit() else told
+    command_tag = tag(result, 0)
+    return f"{command_tag.rstrip(digits)}0" if command_tag[-1:].isdigit() else command_tag

@@ -10,7 +10,7 @@ import pyarrow as pa
 import pyarrow.compute
 
 from .columns import NOTHING, column_binary, column_text, fixed_width, numbers_of, valid_of
-from .framing import checked
+from .framing import checked_length
 from .scalars import Encoder
 
 pc: Any = pyarrow.compute
@@ -40,7 +40,7 @@ def batch_messages(
             data = pc.fill_null(data, NOTHING)
         total += 4 + np.maximum(shown, 0)
         parts += (fixed_width(shown.astype(">i4")), data)
-    checked(int(total.max()))
+    checked_length(int(total.max()))
     head = np.empty(size, _HEAD)
     head["kind"], head["length"], head["count"] = b"D", total, count
     rows = pc.binary_join_element_wise(fixed_width(head), *parts, NOTHING)

@@ -18,7 +18,7 @@ import pyarrow as pa
 import pyarrow.compute
 import pyarrow.types as kinds
 
-from . import moments
+from . import temporal
 from .json_text import Pairs
 from .scalars import TEXT, Encoder
 
@@ -144,7 +144,7 @@ def _timestamp_texts(array: pa.Array) -> pa.Array:
     known = pc.dictionary_encode(ahead)
     suffixes = texts_of(
         [
-            moments.offset_text((one or 0) // _PER_SECOND[array.type.unit]).encode()
+            temporal.offset_text((one or 0) // _PER_SECOND[array.type.unit]).encode()
             for one in known.dictionary.to_pylist()
         ]
     )
@@ -178,19 +178,19 @@ def _fast_binary(array: pa.Array, kind: str) -> Texts | None:
         return _with_nulls(fixed_width(days.astype(">i4")), array)
     if kinds.is_timestamp(what) and what.unit == "us":
         micros = array.view(pa.int64())
-        if _is_within(micros, _FIRST_DAY * moments.DAY_US, _LAST_DAY * moments.DAY_US):
-            shifted = numbers_of(micros) - _POSTGRES_EPOCH_DAYS * moments.DAY_US
+        if _is_within(micros, _FIRST_DAY * temporal.DAY_US, _LAST_DAY * temporal.DAY_US):
+            shifted = numbers_of(micros) - _POSTGRES_EPOCH_DAYS * temporal.DAY_US
             return _with_nulls(fixed_width(shifted.astype(">i8")), array)
         return None
     is_text = kinds.is_string(what) or kinds.is_large_string(what) or kinds.is_dictionary(what)
-    if kind not in _READ_AGAIN and (is_text or kinds.is_string_view(what)):
+    if kind not in _NEEDS_BINARY_CONVERSION and (is_text or kinds.is_string_view(what)):
         return pc.cast(pc.cast(array, pa.large_string()), pa.large_binary())
     if kind == "BLOB":
         return pc.cast(array, pa.large_binary())
     return None
 
 
-_READ_AGAIN = frozenset({"UUID", "TIME WITH TIME ZONE", "VARIANT", "JSONB"})
+_NEEDS_BINARY_CONVERSION = frozenset({"UUID", "TIME WITH TIME ZONE", "VARIANT", "JSONB"})
 """These types arrive as strings, but their binary format is not that text."""
 _INTEGERS = {
     "TINYINT": ">i2",
@@ -248,11 +248,13 @@ def _of_timestamps(array: pa.Array, _: str) -> list[Any]:
     numbers = array.view(pa.int64()).to_pylist()
     if zone is None:
         return [None if one is None else _in_micros(one, unit) for one in numbers]
-    return [None if one is None else moments.timestamptz_text(_in_micros(one, unit), zone) for one in numbers]
+    return [
+        None if one is None else temporal.timestamptz_text(_in_micros(one, unit), zone) for one in numbers
+    ]
 
 
 def _in_micros(number: int, unit: str) -> int:
-    if abs(number) == moments.INFINITE_US:
+    if abs(number) == temporal.INFINITE_US:
         return number
     return number * 1_000_000 // _PER_SECOND[unit]
 

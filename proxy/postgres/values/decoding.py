@@ -25,12 +25,12 @@ from duckraft.engine.postgres.pg_catalog import types
 from duckraft.engine.postgres.pg_catalog.types import by_oid
 from duckraft.engine.storage.duck import typed_value
 
-from . import moments
+from . import temporal
 from .arrays import parse_array_binary, parse_array_text
 from .numbers import parse_numeric_binary
 
 _POSTGRES_EPOCH_DAYS = 10_957
-_POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * moments.DAY_US
+_POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * temporal.DAY_US
 _MAX_DIGITS = 38
 _MAX_DIGITS_OF_INTEGERS = 1000
 _LARGE_INTEGERS = {"HUGEINT": range(-(2**127), 2**127), "UHUGEINT": range(2**128)}
@@ -46,7 +46,7 @@ _PLAIN_INTEGER = re.compile(rb"-?\d{1,19}").fullmatch
 _FLOAT = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|[+-]?inf(?:inity)?|nan", _FLAGS)
 _NUMERIC = re.compile(r"[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d{1,5})?|nan|[+-]?inf(?:inity)?", _FLAGS)
 _BITS = re.compile(r"[01]*")
-_TOO_FINE = re.compile(r":\d{2}\.\d{6}\d*[1-9]")
+_SUB_MICROSECOND = re.compile(r":\d{2}\.\d{6}\d*[1-9]")
 """This matches a time with sub-microsecond precision."""
 
 
@@ -195,25 +195,25 @@ def _json(text: str) -> str | _Typed:
 
 
 def _date(days: int) -> Any:
-    known = moments.date_of(days)
-    return _Typed(_duck(moments.date_text(days)), "DATE") if known is None else known
+    known = temporal.date_of(days)
+    return _Typed(_to_duckdb_era(temporal.date_text(days)), "DATE") if known is None else known
 
 
 def _timestamp(micros: int) -> Any:
-    known = moments.datetime_of(micros)
-    return _Typed(_duck(moments.timestamp_text(micros)), "TIMESTAMP") if known is None else known
+    known = temporal.datetime_of(micros)
+    return _Typed(_to_duckdb_era(temporal.timestamp_text(micros)), "TIMESTAMP") if known is None else known
 
 
 def _timestamptz(micros: int) -> Any:
-    known = moments.datetime_of(micros, UTC)
-    text = moments.timestamp_text(micros, "+00")
-    return _Typed(_duck(text), "TIMESTAMP WITH TIME ZONE") if known is None else known
+    known = temporal.datetime_of(micros, UTC)
+    text = temporal.timestamp_text(micros, "+00")
+    return _Typed(_to_duckdb_era(text), "TIMESTAMP WITH TIME ZONE") if known is None else known
 
 
 def _time(micros: int) -> Any:
-    if not 0 <= micros <= moments.DAY_US:
+    if not 0 <= micros <= temporal.DAY_US:
         raise ValueError("time value is out of range")
-    if micros == moments.DAY_US:
+    if micros == temporal.DAY_US:
         return _Typed("24:00:00", "TIME")
     return (datetime.min + timedelta(microseconds=micros)).time()
 
@@ -221,16 +221,16 @@ def _time(micros: int) -> Any:
 def _timetz(micros: int, offset: int) -> Any:
     _time(micros)
     # DuckDB's client rejects a Python time with a negative UTC offset.
-    return _Typed(moments.time_text(micros) + moments.offset_text(offset), "TIME WITH TIME ZONE")
+    return _Typed(temporal.time_text(micros) + temporal.offset_text(offset), "TIME WITH TIME ZONE")
 
 
-def _interval(value: moments.Interval) -> Any:
+def _interval(value: temporal.Interval) -> Any:
     # A Python timedelta would lose the months and change the number of days.
     months, days, micros = value
     return _Typed(f"{months} months {days} days {micros} microseconds", "INTERVAL")
 
 
-def _duck(text: str) -> str:
+def _to_duckdb_era(text: str) -> str:
     """Convert the BC notation of a date or timestamp from PostgreSQL's to DuckDB's."""
     if not text.endswith(" BC"):
         return text
@@ -287,40 +287,40 @@ def _text_numeric(text: str) -> Decimal | float | _Typed:
 
 
 def _text_date(text: str) -> Any:
-    days = moments.parse_date(text)
+    days = temporal.parse_date(text)
     if days is None:
-        found = _parsed(moments.parse_timestamp(text), "date", text)
-        days = found[0] // moments.DAY_US
+        found = _parsed(temporal.parse_timestamp(text), "date", text)
+        days = found[0] // temporal.DAY_US
     return _date(days)
 
 
 def _text_timestamp(text: str) -> Any:
-    if _TOO_FINE.search(text):
+    if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIMESTAMP_NS")
     # The offset is ignored, as in PostgreSQL.
-    return _timestamp(_parsed(moments.parse_timestamp(text), "timestamp", text)[0])
+    return _timestamp(_parsed(temporal.parse_timestamp(text), "timestamp", text)[0])
 
 
 def _text_timestamptz(text: str) -> Any:
-    clock, offset = _parsed(moments.parse_timestamp(text), "timestamp with time zone", text)
+    clock, offset = _parsed(temporal.parse_timestamp(text), "timestamp with time zone", text)
     if offset is None:
         return _timestamp(clock)  # DuckDB interprets it in the session's time zone.
-    return _timestamptz(clock - offset * moments.SECOND_US)
+    return _timestamptz(clock - offset * temporal.SECOND_US)
 
 
 def _text_time(text: str) -> Any:
-    if _TOO_FINE.search(text):
+    if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIME_NS")
-    return _time(_parsed(moments.parse_time(text), "time", text)[0])
+    return _time(_parsed(temporal.parse_time(text), "time", text)[0])
 
 
 def _text_timetz(text: str) -> Any:
-    micros, offset = _parsed(moments.parse_time(text), "time with time zone", text)
+    micros, offset = _parsed(temporal.parse_time(text), "time with time zone", text)
     return _time(micros) if offset is None else _timetz(micros, offset)
 
 
 def _text_interval(text: str) -> Any:
-    return _interval(_parsed(moments.parse_interval(text), "interval", text))
+    return _interval(_parsed(temporal.parse_interval(text), "interval", text))
 
 
 def _parsed(found: _T | None, name: str, text: str) -> _T:
@@ -357,15 +357,15 @@ def _packed(layout: str) -> Callable[[bytes], Any]:
 
 def _binary_date(data: bytes) -> Any:
     (days,) = struct.unpack("!i", data)
-    if days in (moments.INFINITE_DAYS, -(1 << 31)):
-        return _date(moments.INFINITE_DAYS if days > 0 else -moments.INFINITE_DAYS)
+    if days in (temporal.INFINITE_DAYS, -(1 << 31)):
+        return _date(temporal.INFINITE_DAYS if days > 0 else -temporal.INFINITE_DAYS)
     return _date(days + _POSTGRES_EPOCH_DAYS)
 
 
 def _binary_micros(data: bytes) -> int:
     (micros,) = struct.unpack("!q", data)
-    if micros in (moments.INFINITE_US, -(1 << 63)):
-        return moments.INFINITE_US if micros > 0 else -moments.INFINITE_US
+    if micros in (temporal.INFINITE_US, -(1 << 63)):
+        return temporal.INFINITE_US if micros > 0 else -temporal.INFINITE_US
     return int(micros) + _POSTGRES_EPOCH_US
 
 

@@ -7,7 +7,7 @@ from duckraft.engine.errors import OperationalError
 _MAX_MESSAGE_BYTES = (1 << 30) - 1
 
 
-def checked(length: int) -> int:
+def checked_length(length: int) -> int:
     """Return `length`, or raise OperationalError 54000 if clients would not accept so long a message."""
     if length > _MAX_MESSAGE_BYTES:
         raise OperationalError(

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.postgres.pg_catalog import types
-from duckraft.engine.postgres.pg_catalog.types import array_of, pg_type, told_type
+from duckraft.engine.postgres.pg_catalog.types import array_of, pg_type, pg_type_and_modifier
 from duckraft.engine.types import Column
 
 from ..writer import MAX_COLUMNS, Field
 from .arrays import array_binary, array_text
 from .arrow_types import arrow_types
-from .framing import checked
+from .framing import checked_length
 from .json_text import json_text
 from .numbers import numeric_binary, numeric_text, without_padding
 from .scalars import Encoder, binary_encoder, iso_interval_text, text_encoder
@@ -29,7 +29,7 @@ from .scalars import Encoder, binary_encoder, iso_interval_text, text_encoder
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ..resolving import Origin
+    from ..origin_resolver import Origin
 
 ISO_INTERVAL = "interval in ISO 8601"
 """Used as a column's declared type, this marker makes the encoder write ISO 8601 intervals."""
@@ -65,7 +65,7 @@ def fields(
 
 
 def _field(column: Column, code: int, origin: Origin | None) -> Field:
-    kind, modifier = told_type(column.declared or column.type)
+    kind, modifier = pg_type_and_modifier(column.declared or column.type)
     if types.is_unbounded(array_of(column.type)[0]):
         modifier = -1
     if origin is None:
@@ -104,7 +104,7 @@ class RowEncoder:
                     parts.append(_LENGTHS[size] if size < 256 else _length(size))
                     parts.append(data)
             body = b"".join(parts)
-            messages += (b"D", _length(checked(len(body) + 4)), body)
+            messages += (b"D", _length(checked_length(len(body) + 4)), body)
         return b"".join(messages)
 
     def batch(self, batch: pa.RecordBatch) -> bytes:
@@ -126,7 +126,7 @@ def encoder(kind: str, code: int, declared: str = "") -> Encoder:
     `declared` is the type reported to clients if that differs, or `ISO_INTERVAL`.
     """
     style, declared = (declared, "") if declared == ISO_INTERVAL else ("", declared)
-    known = told_type(declared)[0] if declared else pg_type(kind)
+    known = pg_type_and_modifier(declared)[0] if declared else pg_type(kind)
     if style and not code and known.oid == types.INTERVAL:
         return iso_interval_text
     if known.element:

@@ -1,7 +1,7 @@
 """This module encodes single values in PostgreSQL's text and binary formats, one function per type and format.
 
 A value comes from DuckDB's client or from Arrow through `columns.py`. In the latter case dates and times are integers
-and intervals are tuples, as in `moments.py`. DuckDB's client returns text for values outside Python's range, and that
+and intervals are tuples, as in `temporal.py`. DuckDB's client returns text for values outside Python's range, and that
 text is parsed here.
 
 A value that a format cannot represent raises DataError 22008 or 22003; none is changed silently.
@@ -20,14 +20,14 @@ from typing import Any
 from duckraft.engine.errors import DataError
 from duckraft.engine.postgres.pg_catalog import types
 
-from . import moments
+from . import temporal
 from .arrays import array_binary
 from .numbers import double_text, float_text, numeric_binary, numeric_text
 
 Encoder = Callable[[Any], bytes]
 
 _POSTGRES_EPOCH_DAYS = 10_957
-_POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * moments.DAY_US
+_POSTGRES_EPOCH_US = _POSTGRES_EPOCH_DAYS * temporal.DAY_US
 _MICROSECOND = timedelta(microseconds=1)
 _oid = struct.Struct("!I").pack
 
@@ -76,8 +76,8 @@ def _days(value: Any) -> int:
     if isinstance(value, int):
         return value
     if isinstance(value, date):
-        return moments.days_of(value)
-    days = moments.parse_date(value)
+        return temporal.days_of(value)
+    days = temporal.parse_date(value)
     if days is None:
         raise DataError(f'date "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return days
@@ -87,17 +87,17 @@ def _micros(value: Any) -> int:
     if isinstance(value, int):
         return value
     if isinstance(value, datetime):
-        return moments.micros_of(value)
-    found = moments.parse_timestamp(value)
+        return temporal.micros_of(value)
+    found = temporal.parse_timestamp(value)
     if found is None:
         raise DataError(f'timestamp "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
-    return found[0] - (found[1] or 0) * moments.SECOND_US
+    return found[0] - (found[1] or 0) * temporal.SECOND_US
 
 
 def _date_text(value: Any) -> bytes:
     if isinstance(value, str):
         return _era_last(value)
-    return moments.date_text(_days(value)).encode()
+    return temporal.date_text(_days(value)).encode()
 
 
 def _timestamp_text(value: Any) -> bytes:
@@ -106,7 +106,7 @@ def _timestamp_text(value: Any) -> bytes:
     if isinstance(value, datetime):
         text = value.isoformat(" ")
         return (text.rstrip("0") if value.microsecond else text).encode()
-    return moments.timestamp_text(value).encode()
+    return temporal.timestamp_text(value).encode()
 
 
 def _timestamptz_text(value: Any) -> bytes:
@@ -114,7 +114,7 @@ def _timestamptz_text(value: Any) -> bytes:
         return _era_last(value)
     offset = value.utcoffset() or timedelta()
     clock = value.replace(tzinfo=None)
-    return _timestamp_text(clock) + moments.offset_text(int(offset.total_seconds())).encode()
+    return _timestamp_text(clock) + temporal.offset_text(int(offset.total_seconds())).encode()
 
 
 def _era_last(text: str) -> bytes:
@@ -128,8 +128,8 @@ def _time_us(value: Any) -> int:
     if isinstance(value, int):
         return value
     if isinstance(value, time):
-        return moments.time_micros(value)
-    found = moments.parse_time(value)
+        return temporal.time_micros(value)
+    found = temporal.parse_time(value)
     if found is None:
         raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return found[0]
@@ -138,15 +138,15 @@ def _time_us(value: Any) -> int:
 def _time_text(value: Any) -> bytes:
     if isinstance(value, str):
         return value.encode()
-    return moments.time_text(_time_us(value)).encode()
+    return temporal.time_text(_time_us(value)).encode()
 
 
 def _timetz_parts(value: Any) -> tuple[int, int]:
     """Return a time's microseconds since midnight and its UTC offset in seconds."""
     if isinstance(value, time):
         offset = value.utcoffset() or timedelta()
-        return moments.time_micros(value), int(offset.total_seconds())
-    found = moments.parse_time(value)
+        return temporal.time_micros(value), int(offset.total_seconds())
+    found = temporal.parse_time(value)
     if found is None:
         raise DataError(f'time "{value}" cannot be represented in PostgreSQL format', sqlstate="22008")
     return found[0], found[1] or 0
@@ -154,13 +154,13 @@ def _timetz_parts(value: Any) -> tuple[int, int]:
 
 def _timetz_text(value: Any) -> bytes:
     micros, offset = _timetz_parts(value)
-    return (moments.time_text(micros) + moments.offset_text(offset)).encode()
+    return (temporal.time_text(micros) + temporal.offset_text(offset)).encode()
 
 
-def _interval_parts(value: Any) -> moments.Interval:
+def _interval_parts(value: Any) -> temporal.Interval:
     if isinstance(value, timedelta):
         return 0, value.days, (value - timedelta(days=value.days)) // _MICROSECOND
-    found = moments.parse_interval(value) if isinstance(value, str) else value
+    found = temporal.parse_interval(value) if isinstance(value, str) else value
     if found is None:
         raise DataError(f'interval "{value}" cannot be represented in PostgreSQL format', sqlstate="22007")
     months, days, micros = found
@@ -169,11 +169,11 @@ def _interval_parts(value: Any) -> moments.Interval:
 
 def iso_interval_text(value: Any) -> bytes:
     """Encode an interval in the `iso_8601` style."""
-    return moments.iso_interval_text(_interval_parts(value)).encode()
+    return temporal.iso_interval_text(_interval_parts(value)).encode()
 
 
 def _interval_text(value: Any) -> bytes:
-    return moments.interval_text(_interval_parts(value)).encode()
+    return temporal.interval_text(_interval_parts(value)).encode()
 
 
 def _bool_binary(value: Any) -> bytes:
@@ -182,15 +182,15 @@ def _bool_binary(value: Any) -> bytes:
 
 def _date_binary(value: Any) -> bytes:
     days = _days(value)
-    if abs(days) == moments.INFINITE_DAYS:
-        return _int4(moments.INFINITE_DAYS if days > 0 else -(1 << 31))
+    if abs(days) == temporal.INFINITE_DAYS:
+        return _int4(temporal.INFINITE_DAYS if days > 0 else -(1 << 31))
     return _fitting(_int4, days - _POSTGRES_EPOCH_DAYS, "date")
 
 
 def _timestamp_binary(value: Any) -> bytes:
     micros = _micros(value)
-    if abs(micros) == moments.INFINITE_US:
-        return _int8(moments.INFINITE_US if micros > 0 else -(1 << 63))
+    if abs(micros) == temporal.INFINITE_US:
+        return _int8(temporal.INFINITE_US if micros > 0 else -(1 << 63))
     return _fitting(_int8, micros - _POSTGRES_EPOCH_US, "timestamp")
 
 

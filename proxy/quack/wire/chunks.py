@@ -1,8 +1,8 @@
 """This module encodes and decodes chunks of rows: {100: row count, 101: types, 102: one vector per type}.
 
 An outgoing chunk is never empty and never exceeds `CHUNK_ROWS` rows, which would crash a client. An incoming chunk may
-be larger, as the ADBC driver's are, if its message has at least one byte per row. `writing.py` and `reading.py` handle
-the vectors, and the caller checks that the types are the expected ones.
+be larger, as the ADBC driver's are, if its message has at least one byte per row. `vector_writer.py` and
+`vector_reader.py` handle the vectors, and the caller checks that the types are the expected ones.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from duckraft.engine.errors import invariant
 from duckraft.engine.lazy import dataclass
 from duckraft.engine.types import Row
 
-from .arriving import arrow_schema
-from .reading import read_vector
 from .serial import END, Bytes, Reader, field, listed, unsigned
 from .type_bytes import read_type, type_bytes
 from .types import LogicalType
+from .upload_types import arrow_schema
 from .values import array_of
-from .writing import vector
+from .vector_reader import read_vector
+from .vector_writer import vector
 
 CHUNK_ROWS = 2048
 
@@ -87,7 +87,7 @@ class ChunkReader:
 
     def __init__(self, reader: Reader) -> None:
         self._reader = reader
-        self._told = b""
+        self._encoded_types = b""
         self._types: tuple[LogicalType, ...] = ()
         self._schema = pa.schema([])
 
@@ -99,7 +99,7 @@ class ChunkReader:
         if not 0 < rows <= max(CHUNK_ROWS, reader.left):
             raise reader.error(f"a chunk has {rows} rows in {reader.left} bytes")
         reader.expect(101, "a chunk")
-        if not (self._told and reader.takes(self._told)):
+        if not (self._encoded_types and reader.takes(self._encoded_types)):
             self._read_types()
         count = reader.expect(102, "a chunk").unsigned()
         if not count or count != len(self._types):
@@ -113,7 +113,7 @@ class ChunkReader:
         reader = self._reader
         start = reader.at
         self._types = reader.listed(lambda: read_type(reader))
-        self._told, self._schema = reader.data[start : reader.at], arrow_schema(self._types)
+        self._encoded_types, self._schema = reader.data[start : reader.at], arrow_schema(self._types)
 
 
 @dataclass(frozen=True, slots=True)
@@ -134,7 +134,7 @@ class BareChunks:
         reader = Reader(self.data)
         chunks = ChunkReader(reader)
         for _ in range(self.count):
-            reader.forget_spent()
+            reader.reset_budget()
             yield chunks.read()
         if reader.left:
             raise reader.error(f"{reader.left} bytes follow the last chunk")

@@ -12,7 +12,7 @@ from typing import Any, cast, get_args
 from duckraft.engine.errors import OperationalError
 
 from .chunks import BareChunks
-from .fields import CHUNKS_BEHIND, INDEX, Layout
+from .fields import INDEX, TRAILING_CHUNKS, Layout
 from .layouts import LAYOUTS, VERSIONS
 from .messages import Header, Kind, Message, Request, Response, SendDataRequest
 from .serial import END, Bytes, Reader, field, text, unsigned
@@ -42,15 +42,15 @@ def pieces_of(
     if connection_id:
         pieces += field(2), text(connection_id)
     pieces += field(3), *INDEX.write(client_query_id), END
-    behind = []
+    trailing = []
     for one in layout.fields:
         value = getattr(message, one.name)
         # An index of 0 differs from an unset index.
         if one.is_always or (value is not None if one.form is INDEX else value):
             pieces += field(one.number), *one.form.write(value)
-            if one.form is CHUNKS_BEHIND:
-                behind = [chunk.data for chunk in value]
-    return [*pieces, END, *behind]
+            if one.form is TRAILING_CHUNKS:
+                trailing = [chunk.data for chunk in value]
+    return [*pieces, END, *trailing]
 
 
 def read_header(body: bytes) -> Header:
@@ -97,7 +97,7 @@ def _read_header(reader: Reader) -> Header:
 def _read_body(reader: Reader, layout: Layout) -> Message:
     of = layout.message.__name__
     values: dict[str, Any] = {}
-    behind = None
+    trailing = None
     for one in layout.fields:
         if one.is_always:
             reader.expect(one.number, of)
@@ -105,14 +105,14 @@ def _read_body(reader: Reader, layout: Layout) -> Message:
             values[one.name] = one.form.default
             continue
         values[one.name] = one.form.read(reader)
-        if one.form is CHUNKS_BEHIND:
-            behind = one.name
+        if one.form is TRAILING_CHUNKS:
+            trailing = one.name
     reader.end(of)
-    if behind is not None:
-        if values[behind] > reader.left:
-            raise reader.error(f"expected {values[behind]} chunks, but {reader.left} bytes are left")
-        chunks = BareChunks(values[behind], bytes(reader.take(reader.left)))
-        values[behind] = chunks if layout.message is SendDataRequest else tuple(chunks)
+    if trailing is not None:
+        if values[trailing] > reader.left:
+            raise reader.error(f"expected {values[trailing]} chunks, but {reader.left} bytes are left")
+        chunks = BareChunks(values[trailing], bytes(reader.take(reader.left)))
+        values[trailing] = chunks if layout.message is SendDataRequest else tuple(chunks)
     if reader.left:
         raise reader.error(f"{reader.left} bytes follow the end of {of}")
     return layout.message(**values)

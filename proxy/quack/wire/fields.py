@@ -93,5 +93,5 @@ CHUNKS = Form(
     _read_all_wrapped,
     (),
 )
-CHUNKS_BEHIND = Form(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
+TRAILING_CHUNKS = Form(lambda chunks: [unsigned(len(chunks))], Reader.unsigned, ())
 """This field holds only the number of chunks; the chunks themselves follow the body."""

@@ -1,6 +1,7 @@
 """This module handles the two parts of vectors that have varints per row: list-form strings and list entries.
 
-NumPy and Arrow kernels encode and decode many rows at once. `writing.py` and `reading.py` handle the enclosing fields.
+NumPy and Arrow kernels encode and decode many rows at once. `vector_writer.py` and `vector_reader.py` handle the
+enclosing fields.
 """
 
 from __future__ import annotations
@@ -40,7 +41,7 @@ def _varints(values: Numbers) -> tuple[Numbers, Numbers]:
     return words, sizes
 
 
-def written_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]:
+def encode_strings(array: pa.Array, valid: Valid) -> tuple[memoryview, Numbers]:
     """Encode length-prefixed strings. Return the bytes and the offset of each prefix.
 
     Arrow does the copying. Its view of a short string holds the length and bytes inline, so a synthetic view of each
@@ -93,7 +94,7 @@ def read_strings(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
     return written[is_value], np.diff(bounds - np.searchsorted(more, bounds)) - 1
 
 
-def written_entries(offsets: Numbers, lengths: Numbers) -> memoryview:
+def encode_entries(offsets: Numbers, lengths: Numbers) -> memoryview:
     """Encode list entries as consecutive objects {100: offset, 101: length}."""
     # An entry is two words, each with a field ID and a varint, followed by the end marker.
     words = np.empty((len(offsets), 2), np.uint64)

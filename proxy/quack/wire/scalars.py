@@ -1,7 +1,7 @@
 """This module converts fixed-size values between Arrow and the raw data of a vector.
 
 A NULL is written as DuckDB writes it, never as whatever Arrow's buffer happens to contain. Only values that DuckDB
-could have produced are accepted. `arriving.py` defines the Arrow types.
+could have produced are accepted. `upload_types.py` defines the Arrow types.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ import pyarrow.compute as pc
 from duckraft.engine.errors import invariant
 
 from .arrays import Numbers, Valid, assembled, numbers
-from .arriving import arrow_type
 from .serial import malformed
 from .types import Id, LogicalType
+from .upload_types import arrow_type
 
 _WIDE = np.dtype([("lower", "<u8"), ("upper", "<i8")])
 _INTERVAL = np.dtype([("months", "<i4"), ("days", "<i4"), ("micros", "<i8")])
@@ -80,7 +80,7 @@ def dtype_of(kind: LogicalType) -> np.dtype[Any]:
     return np.dtype(_DTYPES[kind.id])
 
 
-def written(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
+def to_raw(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
     """Convert an array, which must not be an extension array, to raw vector data."""
     dtype = dtype_of(kind)
     values = np.zeros(len(array), dtype) if array.null_count == len(array) else _converted(array, kind, dtype)

@@ -108,7 +108,7 @@ class Reader:
                 hint="Insert fewer rows at a time.",
             )
 
-    def forget_spent(self) -> None:
+    def reset_budget(self) -> None:
         """Reset the allocation budget, because the values decoded so far have been released."""
         self._spare_bytes = MAX_DECODED_BYTES
 
@@ -126,15 +126,15 @@ class Reader:
     def expect(self, number: int, of: str) -> Reader:
         """Consume a required field ID and return this reader. `of` names the enclosing object for errors."""
         if not self.has(number):
-            raise self._met(f"field {number} of {of}")
+            raise self._unexpected(f"field {number} of {of}")
         return self
 
     def end(self, of: str) -> None:
         """Consume the required end marker of an object."""
         if not self.takes(END):
-            raise self._met(f"the end of {of}")
+            raise self._unexpected(f"the end of {of}")
 
-    def _met(self, expected: str) -> OperationalError:
+    def _unexpected(self, expected: str) -> OperationalError:
         if self.left < len(END):
             return self.error(f"expected {expected}, but the message ends")
         number = int.from_bytes(self.data[self.at : self.at + 2], "little")
@@ -183,9 +183,9 @@ class Reader:
 
     def raw(self, count: int, of: str) -> memoryview:
         """Read length-prefixed data that must have `count` bytes. `of` names it for errors."""
-        told = self.unsigned()
-        if told != count:
-            raise self.error(f"expected {count} bytes of {of}, but found {told}")
+        declared = self.unsigned()
+        if declared != count:
+            raise self.error(f"expected {count} bytes of {of}, but found {declared}")
         return self.take(count)
 
     def text(self) -> str:

@@ -1,7 +1,7 @@
 """This module models DuckDB's logical types for Quack: parsing, SQL names and support by client version.
 
-As in DuckDB, type equality ignores collations. `type_bytes.py` encodes types, and `writing.py` and `reading.py` handle
-their values.
+As in DuckDB, type equality ignores collations. `type_bytes.py` encodes types, and `vector_writer.py` and
+`vector_reader.py` handle their values.
 """
 
 from __future__ import annotations
@@ -156,8 +156,8 @@ class LogicalType:
                 return f"TUPLE({', '.join(part.sql for part in self.children)})"
             case Id.STRUCT | Id.UNION if self.children:
                 members = list(self.members)[self.id is Id.UNION :]
-                told = ", ".join(f"{quote_identifier(name)} {part.sql}" for name, part in members)
-                return f"{self.id.name}({told})"
+                definitions = ", ".join(f"{quote_identifier(name)} {part.sql}" for name, part in members)
+                return f"{self.id.name}({definitions})"
         return _SPELLED_OUT.get(self.id, self.id.name)
 
     def walk(self) -> Iterator[LogicalType]:

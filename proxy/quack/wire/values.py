@@ -20,8 +20,8 @@ from duckraft.engine.gateway.results.arrow import array_of as engine_array
 from duckraft.engine.types import Column
 
 from .arrays import assembled, offsets_of
-from .arriving import arrow_type
 from .types import LISTS, Id, LogicalType
+from .upload_types import arrow_type
 
 _ZONE_S_MAX = 57_599
 
@@ -77,8 +77,8 @@ def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
         child = array_of([element for row in rows for element in row], kind.child)
         return assembled(pa.list_(child.type, kind.size), len(values), valid, children=[child])
     members = [array_of([row[at] for row in rows], part) for at, part in enumerate(kind.children)]
-    told = pa.struct([(str(at), member.type) for at, member in enumerate(members)])
-    return assembled(told, len(values), valid, children=members)
+    struct_type = pa.struct([(str(at), member.type) for at, member in enumerate(members)])
+    return assembled(struct_type, len(values), valid, children=members)
 
 
 def _entries(value: Any, kind: LogicalType) -> Sequence[Any]:

@@ -18,9 +18,9 @@ import pyarrow as pa
 from duckraft.engine.errors import NotSupportedError
 
 from .arrays import Valid
-from .arriving import arrow_type
 from .serial import Reader, malformed, unsigned
 from .types import VARIANT
+from .upload_types import arrow_type
 
 _MAX_NESTING = 200
 _NODE_BYTES = 256

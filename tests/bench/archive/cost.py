@@ -24,7 +24,7 @@ from tests.bench import accounts
 from tests.bench.sessions import Work, all_at_once
 from tests.cluster.processes import PATIENCE_S
 
-from .using import Ask, catch_up, three_nodes
+from .workloads import Ask, catch_up, three_nodes
 
 RATIO_GOAL = 0.95
 _LEAD_IN_S = 1.0

@@ -13,7 +13,7 @@ import click
 
 from duckraft.engine.database import Database
 
-from .using import Ask, catch_up, inserting, restore
+from .workloads import Ask, catch_up, inserting, restore
 
 _STEP_ROWS = 200_000
 _PAYLOAD = " || ".join(f"md5((i * 4 + {part})::VARCHAR)" for part in range(4))

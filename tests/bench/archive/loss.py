@@ -15,7 +15,7 @@ import click
 from duckraft.engine.database import Database
 from duckraft.proxy.client import connect_remote
 
-from .using import Insert, catch_up, inserting, restore, three_nodes
+from .workloads import Insert, catch_up, inserting, restore, three_nodes
 
 LOSS_S_GOAL = 5.0
 _INSERT = "INSERT INTO ticks VALUES (?)"

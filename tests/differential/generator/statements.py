@@ -8,8 +8,8 @@ from random import Random
 from tests.differential.harness import Statement
 
 from .conditions import DEEPEST
+from .identifiers import hard_to_name
 from .mistakes import mistaken
-from .naming import hard_to_name
 from .schema import Schema
 from .scope import Maker
 from .selects import ordered, recursive, select, set_operation, with_clause

@@ -14,7 +14,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.gateway.table_format import NodeFormats
 from duckraft.engine.session import Session
-from duckraft.engine.transactions import waiting
+from duckraft.engine.transactions import lock_manager
 from tests.engine.access.conftest import As, refused
 from tests.engine.gateway.support import rows
 
@@ -71,8 +71,8 @@ def test_a_prepared_reader_blocks_nobody(
 def test_an_open_reader_gives_way_unless_it_may_write(
     session: Session, as_user: As, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(waiting, "GRACE_S", 0.02)
-    monkeypatch.setattr(waiting, "_AGAIN_S", 0.02)
+    monkeypatch.setattr(lock_manager, "GRACE_S", 0.02)
+    monkeypatch.setattr(lock_manager, "_DEADLOCK_CHECK_S", 0.02)
     bob = run(as_user("bob"), "BEGIN ISOLATION LEVEL SERIALIZABLE", "FROM orders")
     run(session, "SET lock_timeout = '20s'", WRITE)
     assert refused(bob, "COMMIT") == "40001"

@@ -13,7 +13,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.executor.privileges.object_checks import Judge
+from duckraft.engine.executor.privileges.object_checks import ObjectChecker
 from duckraft.engine.session import Session
 from tests.engine.access.conftest import As, refused
 
@@ -114,7 +114,7 @@ PERMITTED = [
     "FROM duckraft.tables",
 ]
 
-JUDGED_BY = ("check", "check_lasting", "check_relation", "check_word", "owner", "require")
+JUDGED_BY = ("check", "check_stored", "check_relation", "check_word", "owner", "require")
 
 
 @pytest.fixture
@@ -179,7 +179,7 @@ def test_duckdb_reads_no_file_where_the_check_fails(
 ) -> None:
     """Without the check of statements no row of a file is seen, nor the name of a column."""
     for name in JUDGED_BY:
-        monkeypatch.setattr(Judge, name, lambda *_, **__: None)
+        monkeypatch.setattr(ObjectChecker, name, lambda *_, **__: None)
     for script in REFUSED + FUNCTIONS:
         with as_bob() as session:
             for statement in script.split("; "):

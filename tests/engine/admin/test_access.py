@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 from datetime import UTC, datetime
 
-from duckraft.engine.access.rights import Right, TableRight
+from duckraft.engine.access.privileges import Privilege, TablePrivilege
 from duckraft.engine.access.verifiers import Verifier
 from duckraft.engine.admin import access
 from duckraft.engine.database import Database
@@ -62,8 +62,8 @@ def test_rights_are_given_and_taken(database: Database, session: Session) -> Non
     session.execute('CREATE TABLE "Old Orders" (k INTEGER)')
     database.access.create_user("ada")
     database.access.create_role("staff")
-    database.access.grant([Right.MONITOR, Right.READ_FILES], "ada")
-    database.access.grant([TableRight.SELECT, "INSERT"], "PUBLIC", on='"Old Orders"')
+    database.access.grant([Privilege.MONITOR, Privilege.READ_FILES], "ada")
+    database.access.grant([TablePrivilege.SELECT, "INSERT"], "PUBLIC", on='"Old Orders"')
     database.access.add_member("staff", "ada")
     assert [dataclasses.astuple(one) for one in database.access.grants()] == [
         ("ada", "MONITOR", "SYSTEM", None, None),

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.access.rights import Right
+from duckraft.engine.access.privileges import Privilege
 from duckraft.engine.admin import registry
 from duckraft.engine.admin.command import Command
 from duckraft.engine.admin.commands import show
 from duckraft.engine.admin.system_tables.registry import LISTS, SystemTable
-from duckraft.engine.admin.system_tables.shards import OF_SHARDS
+from duckraft.engine.admin.system_tables.shards import SHARD_TABLES
 from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
@@ -54,7 +54,7 @@ def test_a_command_needs_the_right_that_it_names(
     with database.session(Client(user="bob", protocol="postgres")) as remote:
         assert sqlstate_of(lambda: remote.execute(command.example)) == "42501"
         # One who gives rights must have them.
-        for right in {command.right, *(Right if command.words[0] == "GRANT" else ())}:
+        for right in {command.right, *(Privilege if command.words[0] == "GRANT" else ())}:
             prepared.execute(f"GRANT {right} ON SYSTEM TO bob")
         if command.refused:
             assert sqlstate_of(lambda: remote.execute(command.example)) == command.refused
@@ -151,7 +151,7 @@ def test_other_errors_stay_duckdbs_own(session: Session, statement: str) -> None
 
 
 @pytest.mark.quick_cases(13)
-@pytest.mark.parametrize("table", (OF_SHARDS | LISTS).values(), ids=lambda table: table.name)
+@pytest.mark.parametrize("table", (SHARD_TABLES | LISTS).values(), ids=lambda table: table.name)
 def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: SystemTable) -> None:
     result = prepared.execute(f"FROM duckraft.{table.name}")
     assert [
@@ -161,7 +161,7 @@ def test_a_system_table_has_the_columns_that_it_says(prepared: Session, table: S
 
 
 def test_every_system_table_has_its_right() -> None:
-    assert set(show.RIGHTS) >= set(LISTS)
+    assert set(show.REQUIRED_PRIVILEGES) >= set(LISTS)
 
 
 def test_a_list_can_be_filtered_ordered_and_joined(database: Database, session: Session) -> None:

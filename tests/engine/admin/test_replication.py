@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from duckraft.engine.admin.measurements.checksums import Moment
+from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.cluster import ReplicaChecksums
 from duckraft.engine.session import Session
@@ -40,10 +40,10 @@ def test_a_table_can_have_a_mode_of_its_own(
 def test_a_row_that_differs_is_found(database: Database, session: Session, cluster: FakeCluster) -> None:
     session.execute("CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR)")
     session.execute("INSERT INTO t SELECT i, 'v' FROM range(10) AS r(i)")
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         good = moment.checksums()
     session.execute("UPDATE t SET v = 'w' WHERE k = 3")
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         bad = moment.checksums()
     cluster.sums = [ReplicaChecksums("n1", 7, good), ReplicaChecksums("n2", 7, bad)]
     different, absent = database.replication.check()

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from duckraft.engine.backup.archiver import Archiver
-from duckraft.engine.backup.restoring import LATEST, Target, choose, restore
+from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.engine.storage.archive.objects import Objects
@@ -32,7 +32,9 @@ def open_archived(path: Path, *statements: str, shards: int = 2) -> Database:
 def restored(path: Path, target: Target = LATEST, timeline: str | None = None) -> Iterator[Session]:
     """A session in what `path / "archive"` has for a target."""
     copy = path / "restored"
-    restore(*choose(Objects.open(str(path / "archive")), target, timeline), copy, target, threads=1)
+    restore(
+        *choose_base_backup(Objects.open(str(path / "archive")), target, timeline), copy, target, threads=1
+    )
     try:
         with Database.open(copy, threads=1) as database:
             yield database.session()

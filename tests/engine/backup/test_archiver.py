@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.engine.backup import archiver, base_backups, relay
-from duckraft.engine.backup.restoring import Target
+from duckraft.engine.backup.point_in_time import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.spool import Spool
@@ -34,7 +34,7 @@ TABLE = "CREATE TABLE t (k BIGINT) SHARD BY HASH (k)"
 
 @pytest.fixture(autouse=True)
 def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(archiver, "LOOK_S", 0.02)
+    monkeypatch.setattr(archiver, "POLL_S", 0.02)
 
 
 def keys(path: Path, target: Target | None = None) -> list[int]:
@@ -138,7 +138,7 @@ def test_base_backups_come_by_the_interval_and_go_by_the_retention(tmp_path: Pat
 def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(base_backups, "PATIENCE_S", 0.1)
+    monkeypatch.setattr(base_backups, "BUSY_TIMEOUT_S", 0.1)
     with Database.open(tmp_path / "database", shards=1, threads=1) as database:
         session, it = database.session(), archiver_of(database)
         for sql in (TABLE, "BEGIN", "INSERT INTO t SELECT hash(range) // 2 FROM range(100000)"):
@@ -154,7 +154,7 @@ def test_the_first_base_backup_waits_for_a_load_that_began_before_the_archive(
 def test_a_load_that_goes_on_while_the_archive_is_set_again_comes_back_whole(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(base_backups, "PATIENCE_S", 0.1)
+    monkeypatch.setattr(base_backups, "BUSY_TIMEOUT_S", 0.1)
     with open_archived(tmp_path, TABLE, shards=1) as database:
         session, it = database.session(), archiver_of(database)
         session.execute("BEGIN")
@@ -178,7 +178,7 @@ def test_an_archive_that_was_emptied_is_filled_again(tmp_path: Path, monkeypatch
 @pytest.mark.quick
 def test_a_clock_that_was_ahead_is_told_of_and_no_time_is_taken_for_another(tmp_path: Path) -> None:
     with open_archived(tmp_path, TABLE) as database:
-        database.gateway.merged_logs.pass_by(now_us() + 3_600_000_000)
+        database.gateway.merged_logs.advance_to(now_us() + 3_600_000_000)
         database.session().execute("INSERT INTO t VALUES (1)")
         wait_for(lambda: "ahead of this machine's clock" in archiver_of(database).status().error)
     with pytest.raises(Error, match="is in the future"):

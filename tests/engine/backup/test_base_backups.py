@@ -51,7 +51,7 @@ def test_one_is_taken_of_a_shard_on_which_some_transaction_is_always_open(tmp_pa
                 session.execute(f"UPDATE t SET v = v + 1 WHERE k = {key}")
                 turns[key].clear()
                 turns[1 - key].set()
-                while not (turns[key].wait(0.01) or done.is_set() or database.gateway.transactions.lulls):
+                while not (turns[key].wait(0.01) or done.is_set() or database.gateway.transactions.quiescer):
                     pass
                 session.execute("COMMIT")
 

@@ -19,9 +19,9 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.backup import archiver, shipping
+from duckraft.engine.backup import archiver, shipper
 from duckraft.engine.backup.archiver import Archiver
-from duckraft.engine.backup.restoring import LATEST, Target, choose, restore
+from duckraft.engine.backup.point_in_time import LATEST, Target, choose_base_backup, restore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.storage.archive.directory_store import DirectoryStore
@@ -38,8 +38,8 @@ ROWS = "SELECT * FROM t ORDER BY id"
 
 @pytest.fixture(autouse=True)
 def _hurry(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(archiver, "LOOK_S", 0.1)
+    monkeypatch.setattr(shipper, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(archiver, "POLL_S", 0.1)
     monkeypatch.setattr(archiver, "CLOSE_S", 0.2)
 
 
@@ -81,7 +81,7 @@ class Shop:
 
     def restored(self, target: Target = LATEST) -> list[tuple[object, ...]]:
         path = self.folder / "restored"
-        restore(*choose(Objects.open(self.location), target), path, target, threads=1)
+        restore(*choose_base_backup(Objects.open(self.location), target), path, target, threads=1)
         with Database.open(path, threads=1) as database, database.session() as session:
             rows = session.execute(ROWS).fetchall()
         shutil.rmtree(path)

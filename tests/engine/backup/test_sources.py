@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.backup import relay, shipping
-from duckraft.engine.backup.restoring import Target
+from duckraft.engine.backup import relay, shipper
+from duckraft.engine.backup.point_in_time import Target
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import Error
 from duckraft.engine.replication import journal, replica
@@ -28,8 +28,8 @@ def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Members
     monkeypatch.setattr(journal, "SETTINGS", Settings(trailing_entries=4))
     monkeypatch.setattr(replica, "COMPACT_ENTRIES", 0)  # Also if no entry follows a partial compaction.
     monkeypatch.setattr(replica, "_COMPACT_S", 0.1)
-    monkeypatch.setattr(shipping, "INTERVAL_S", 0.05)
-    monkeypatch.setattr(relay, "PATIENCE_S", 0.2)
+    monkeypatch.setattr(shipper, "INTERVAL_S", 0.05)
+    monkeypatch.setattr(relay, "REPLICA_WAIT_S", 0.2)
     with Members(tmp_path) as members:
         members.primary().run("CREATE TABLE t (k BIGINT) SHARD BY HASH (k)")
         archiver_of(members.primary().database).configure(location=str(tmp_path / "archive"))

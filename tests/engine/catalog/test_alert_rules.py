@@ -13,7 +13,7 @@ def test_a_built_in_rule_can_be_altered_dropped_and_had_back() -> None:
     assert altered.in_force(BUILT_IN)["disk"].condition == "true"
     dropped = altered.without_rule("disk", is_built_in=True)
     assert list(dropped.in_force(BUILT_IN)) == ["skew"]
-    assert dropped.with_first("disk").in_force(BUILT_IN)["disk"] is FIRST
+    assert dropped.with_default_rule("disk").in_force(BUILT_IN)["disk"] is FIRST
     assert dropped.with_rule(AlertRule("DISK", "1 = 1")).in_force(BUILT_IN)["disk"].condition == "1 = 1"
 
 

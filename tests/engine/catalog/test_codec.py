@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.access.rights import Right, TableRight
+from duckraft.engine.access.privileges import Privilege, TablePrivilege
 from duckraft.engine.access.roles import RELATION, Access, Role
 from duckraft.engine.access.verifiers import Verifier
 from duckraft.engine.catalog.alert_rules import AlertRule, AlertRules, Level
@@ -21,8 +21,8 @@ from duckraft.engine.catalog.model import (
     Catalog,
     Comment,
     Definition,
-    GroupedChange,
-    GroupedTable,
+    DistributedDdl,
+    DistributedTable,
     PendingChange,
     Sequence,
     Shard,
@@ -30,7 +30,7 @@ from duckraft.engine.catalog.model import (
     Table,
     TableState,
 )
-from duckraft.engine.catalog.resharding import Kept, Layout, Resharding, Shadow, Stage, Task
+from duckraft.engine.catalog.resharding import Layout, Resharding, RetainedShard, Shadow, Stage, Task
 from duckraft.engine.sharding import (
     ConsistentHashStrategy,
     DirectoryStrategy,
@@ -73,10 +73,10 @@ def access() -> Access:
     """Roles with something in every field."""
     until = datetime(2030, 1, 2, 3, 4, 5, tzinfo=UTC)
     ada = Role("ada", Verifier.of("x", 1, b"salt"), True, True, 3, until, frozenset({"staff"}))
-    staff = Role("staff", system=frozenset({Right.OPERATE, Right.MANAGE_USERS}))
+    staff = Role("staff", system=frozenset({Privilege.OPERATE, Privilege.MANAGE_USERS}))
     table = (RELATION, "main", "t0")
     known = Access().with_role(staff).with_role(ada).with_owner(table, "ada")
-    return known.with_grant(table, "PUBLIC", [TableRight.SELECT, TableRight.INSERT])
+    return known.with_grant(table, "PUBLIC", [TablePrivilege.SELECT, TablePrivilege.INSERT])
 
 
 def alerts() -> AlertRules:
@@ -98,9 +98,9 @@ def full() -> Catalog:
     catalog = catalog.with_comment(Comment("COLUMN", "main", "V", "x", "what it's for"))
     catalog = replace(catalog, pending=PendingChange(9, ((0, ("ALTER …", "DROP …")), (REFERENCE_SHARD, ()))))
     catalog = catalog.with_access(access()).with_alerts(alerts())
-    change = GroupedChange("ALTER …", "ALTER … back", is_undone=True)
+    change = DistributedDdl("ALTER …", "ALTER … back", is_undone=True)
     catalog = catalog.with_grouped(
-        GroupedTable(table_of(SpreadStrategy(2), "spread"), ("a", "b"), ("CREATE …",), change)
+        DistributedTable(table_of(SpreadStrategy(2), "spread"), ("a", "b"), ("CREATE …",), change)
     )
     catalog = catalog.with_strays([Stray("a", "main", "half_made")])
     return catalog.with_definition(
@@ -194,7 +194,9 @@ def test_a_catalog_of_format_1_has_none_of_what_came_later() -> None:
 def moving() -> Catalog:
     table = replace(table_of(STRATEGIES[2]), layout=3, is_pinned=True)
     layout = Layout((table,), ("a", "b", "a"), 2, is_bare=True)
-    task = Task(1, (table.key,), "SHARD BY …", layout, 60.0, 1.5, Stage.SWITCHING, kept=(Kept(0, 1, True),))
+    task = Task(
+        1, (table.key,), "SHARD BY …", layout, 60.0, 1.5, Stage.SWITCHING, kept=(RetainedShard(0, 1, True),)
+    )
     shadow = Shadow(1, (table.key,), (table,), 4, is_closed=True, switch=2)
     return Catalog("4f1c", 1, 4).with_table(table).with_resharding(Resharding((task,), (shadow,), 3, 4, 1, 2))
 

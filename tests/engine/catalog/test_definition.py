@@ -110,4 +110,6 @@ def test_a_table_is_placed_beside_its_like_unless_that_is_to_be_avoided(avoided,
     other = replace(table("SHARD BY HASH (a) SHARDS 2"), placements=(7, 2))
     catalog = Catalog("id", 1, 4).with_table(other)
     assert placements_for(other.strategy, catalog, avoided=avoided) == placements
-    assert placements_for(table("SHARD BY HASH (b) SHARDS 2").strategy, catalog, beside=[other]) == (0, 1)
+    assert placements_for(
+        table("SHARD BY HASH (b) SHARDS 2").strategy, catalog, colocated_tables=[other]
+    ) == (0, 1)

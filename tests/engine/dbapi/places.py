@@ -11,7 +11,7 @@ from duckraft.proxy.client import connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.two_nodes import two_nodes
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 PLACES = ("embedded", "server", "replica", "groups")
 """The last two are reached by a server as well."""

@@ -11,7 +11,7 @@ import pytest
 
 import duckraft
 from duckraft.engine import errors
-from duckraft.engine.dbapi.exceptions import named
+from duckraft.engine.dbapi.exceptions import with_duckdb_class
 
 SETUP = "CREATE TABLE t (k INTEGER PRIMARY KEY, v VARCHAR NOT NULL); INSERT INTO t VALUES (1, 'a')"
 
@@ -63,7 +63,7 @@ def test_all_names_are_there() -> None:
 
 
 def test_an_error_stays_what_it_was_and_can_be_pickled() -> None:
-    error = pickle.loads(pickle.dumps(named(errors.DeadlockError("both wait", hint="Again."))))
+    error = pickle.loads(pickle.dumps(with_duckdb_class(errors.DeadlockError("both wait", hint="Again."))))
     assert isinstance(error, duckraft.TransactionException)
     assert isinstance(error, errors.DeadlockError)
     assert (str(error), error.hint, error.sqlstate, error.retryable) == ("both wait", "Again.", "40P01", True)

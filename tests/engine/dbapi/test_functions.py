@@ -10,7 +10,7 @@ import pytest
 import duckraft
 from duckraft.engine.database import Database
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 
 def twice(number: int) -> int:

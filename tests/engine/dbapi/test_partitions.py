@@ -21,9 +21,9 @@ from duckraft.engine.database import Database
 from duckraft.engine.dbapi.partitions import Partition
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
-from .connecting import WAYS, connected
+from .connections import WAYS, connected
 
 pytestmark = pytest.mark.slow
 
@@ -328,7 +328,7 @@ def test_closing_leaves_no_file(tmp_path):
 
 
 def test_a_session_has_only_so_many(connection, monkeypatch):
-    monkeypatch.setattr(registry, "MOST", 2)
+    monkeypatch.setattr(registry, "MAX_OPEN", 2)
     first, _ = connection.partitions("FROM t"), connection.partitions("FROM t")
     assert state_of(lambda: connection.partitions("FROM t")) == "53400"
     first.close()

@@ -15,7 +15,7 @@ import pytest
 
 import duckraft
 
-from .connecting import WAYS, connected
+from .connections import WAYS, connected
 
 pytestmark = pytest.mark.slow
 

@@ -13,8 +13,8 @@ import pytest
 import duckraft
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.engine.cdc.stream.following import archived, brief, copies, run
-from tests.proxy.serving import serving
+from tests.engine.cdc.stream.consumer import archived, brief, copies, run
+from tests.proxy.server_thread import serving
 from tests.shell.support import command_line, environment
 
 pytestmark = pytest.mark.slow

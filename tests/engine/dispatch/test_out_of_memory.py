@@ -81,9 +81,9 @@ def test_an_autocommit_session_never_finds_itself_in_an_aborted_transaction(tmp_
 def test_a_cancel_for_memory_is_not_lost_in_the_estimate_of_a_query(session, monkeypatch):
     canceled = QueryCanceledError("out of memory", sqlstate="53200")
     session.execute(INSERT)
-    monkeypatch.setattr("duckraft.engine.executor.queries.memory._FITTING", 1 << 60)
+    monkeypatch.setattr("duckraft.engine.executor.queries.memory._OVERHEAD_FACTOR", 1 << 60)
     monkeypatch.setattr(
-        "duckraft.engine.executor.queries.memory_estimate.kept_bytes", Mock(side_effect=canceled)
+        "duckraft.engine.executor.queries.memory_estimate.estimate_memory_bytes", Mock(side_effect=canceled)
     )
     with pytest.raises(QueryCanceledError):
         session.execute("FROM t ORDER BY n")

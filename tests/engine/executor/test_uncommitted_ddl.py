@@ -189,13 +189,13 @@ def test_a_change_that_waits_for_its_rows_gives_way_to_a_definition(
 def test_what_is_being_undone_stays_closed_while_the_gateway_shows_it(
     session: Session, other: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    show_change, states = rollback.show_change, []
+    show_change, states = rollback.sync_with_catalog, []
 
     def showing(*arguments):
         states.append(error_of(other, "SELECT m()").sqlstate)
         show_change(*arguments)
 
-    monkeypatch.setattr(rollback, "show_change", showing)
+    monkeypatch.setattr(rollback, "sync_with_catalog", showing)
     run(session, "BEGIN", "SAVEPOINT s", "CREATE OR REPLACE MACRO m() AS 2", "ROLLBACK TO s")
     assert (states, rows(other, "SELECT m()")) == (["55P03"], [(1,)])
 

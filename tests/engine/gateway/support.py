@@ -41,7 +41,7 @@ def contents(database: Database) -> dict[tuple[str, int], list[Row]]:
     found: dict[tuple[str, int], list[Row]] = {}
     counts: Counter[str] = Counter()
     for one in with_groups(database):
-        with one.gateway.asking() as connection:
+        with one.gateway.internal_connection() as connection:
             for table in one.catalog.ready_tables():
                 if table.name == _DECISIONS:
                     continue
@@ -56,7 +56,7 @@ def tables_on_shards(database: Database) -> set[str]:
     """The names of the users' tables that any shard has."""
     names: set[str] = set()
     for one in with_groups(database):
-        with one.gateway.asking() as connection:
+        with one.gateway.internal_connection() as connection:
             found = duck.rows(
                 connection,
                 "SELECT DISTINCT table_name FROM duckdb_tables()"
@@ -83,7 +83,7 @@ def keys_of_three_shards(database: Database) -> list[int]:
     """A key of each shard of the table t."""
     table = database.gateway.find_table(("t",))
     assert table is not None
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return [
             duck.rows(connection, f"SELECT min(k) FROM {shard_table(table, shard)}")[0][0]
             for shard in range(3)

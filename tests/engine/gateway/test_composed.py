@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.errors import ProgrammingError
 from duckraft.engine.gateway.composed import (
-    Composed,
+    ComposedSql,
     at_position,
     numbered_from,
     part_of_statement,
@@ -16,7 +16,7 @@ from duckraft.engine.gateway.composed import (
 
 def test_positions_in_pieces_of_the_user_are_found_again() -> None:
     user = "INSERT INTO t SELECT a FROM b"
-    composed = Composed((("EXPLAIN INSERT INTO x ", None), (user[14:], 14), ("\n) LIMIT 0", None)))
+    composed = ComposedSql((("EXPLAIN INSERT INTO x ", None), (user[14:], 14), ("\n) LIMIT 0", None)))
     made = composed.sql
     assert made == "EXPLAIN INSERT INTO x SELECT a FROM b\n) LIMIT 0"
     assert composed.user_position(made.index("SELECT") + 1) == user.index("SELECT") + 1

@@ -6,10 +6,10 @@ import pytest
 
 from duckraft.engine.parser.dml import (
     Action,
-    ChangeParts,
+    DmlParts,
     Match,
     Star,
-    parse_change,
+    parse_dml,
     relation_name,
     takes_all_columns,
     unqualified,
@@ -17,8 +17,8 @@ from duckraft.engine.parser.dml import (
 from duckraft.engine.parser.reader import Piece
 
 
-def _parsed(text: str) -> ChangeParts:
-    parts = parse_change(text)
+def _parsed(text: str) -> DmlParts:
+    parts = parse_dml(text)
     assert parts is not None
     for piece in (parts.prefix, parts.source, parts.condition, parts.returning):
         if piece is not None and piece.offset is not None:
@@ -136,7 +136,7 @@ def test_actions_without_a_list(action: str, star: Star | None, columns: tuple[s
     ],
 )
 def test_what_is_no_known_form_is_none(text: str) -> None:
-    assert parse_change(text) is None
+    assert parse_dml(text) is None
 
 
 @pytest.mark.parametrize(

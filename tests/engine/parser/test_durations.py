@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.engine.parser.durations import milliseconds, shown
+from duckraft.engine.parser.durations import format_duration, milliseconds
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ from duckraft.engine.parser.durations import milliseconds, shown
 )
 def test_a_duration_is_read_and_written(text: str, amount: int, again: str) -> None:
     assert milliseconds(text, "x") == amount
-    assert shown(amount) == again
+    assert format_duration(amount) == again
 
 
 @pytest.mark.parametrize("text", ["", "soon", "-1", "1 week", "100000000d"])

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import Error
-from duckraft.engine.parser.expression_limits import MAX_OPERATORS, MAX_ROWS, check
+from duckraft.engine.parser.expression_limits import MAX_CHAINS, MAX_OPERATORS, check
 
 
 def _refusal(text: str) -> Error | None:
@@ -48,8 +48,8 @@ def test_operators_within_operands_count() -> None:
 
 def test_a_statement_may_have_several_long_rows() -> None:
     row = "1" + " + 1" * MAX_OPERATORS
-    assert _refusal(f"SELECT {', '.join([row] * MAX_ROWS)}") is None
-    assert _refusal(f"SELECT {', '.join([row] * (MAX_ROWS + 1))} FROM t") is not None
+    assert _refusal(f"SELECT {', '.join([row] * MAX_CHAINS)}") is None
+    assert _refusal(f"SELECT {', '.join([row] * (MAX_CHAINS + 1))} FROM t") is not None
 
 
 @pytest.mark.quick_cases(1)

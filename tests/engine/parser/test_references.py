@@ -7,10 +7,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.engine.parser.lexer import significant
-from duckraft.engine.parser.references import Sort, references
+from duckraft.engine.parser.references import ReferenceKind, references
 
 
-def named(sql: str, sort: Sort) -> str:
+def named(sql: str, sort: ReferenceKind) -> str:
     return " ".join(".".join(one.name) for one in references(significant(sql)).names if one.sort is sort)
 
 
@@ -45,14 +45,14 @@ def named(sql: str, sort: Sort) -> str:
     ],
 )
 def test_relations(sql: str, relations: str) -> None:
-    assert named(sql, Sort.RELATION) == relations
+    assert named(sql, ReferenceKind.RELATION) == relations
 
 
 def test_other_sorts() -> None:
     sql = "SELECT f(a::one), CAST(b AS STRUCT(x two, y MAP(three, s.four))), nextval('s.\"n n\"') FROM g(1) AS h(a)"
-    assert named(sql, Sort.TYPE) == "one STRUCT two MAP three s.four"
-    assert named(sql, Sort.FUNCTION) == "f CAST nextval g"
-    assert named(sql, Sort.SEQUENCE) == "s.n n"
+    assert named(sql, ReferenceKind.TYPE) == "one STRUCT two MAP three s.four"
+    assert named(sql, ReferenceKind.FUNCTION) == "f CAST nextval g"
+    assert named(sql, ReferenceKind.SEQUENCE) == "s.n n"
 
 
 WORDS = (

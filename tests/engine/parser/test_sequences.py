@@ -5,7 +5,13 @@ from __future__ import annotations
 import duckdb
 import pytest
 
-from duckraft.engine.parser.sequences import at_gateway, at_gateway_sql, draws, on_shards, sequence_names
+from duckraft.engine.parser.sequences import (
+    at_gateway,
+    at_gateway_sql,
+    may_advance_sequence,
+    on_shards,
+    sequence_names,
+)
 
 
 @pytest.mark.parametrize(
@@ -19,7 +25,7 @@ from duckraft.engine.parser.sequences import at_gateway, at_gateway_sql, draws, 
     ],
 )
 def test_draws(text: str, expected: bool) -> None:
-    assert draws(text) is expected
+    assert may_advance_sequence(text) is expected
 
 
 def test_names_of_sequences() -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.parser.table_lists import one_by_one
+from duckraft.engine.parser.table_lists import split_by_table
 from duckraft.engine.session import Session
 
 pytestmark = pytest.mark.slow
@@ -88,7 +88,7 @@ def test_tables_that_refer_to_each_other_are_dropped_together(session: Session) 
     ],
 )
 def test_rights_are_asked_for_each(sql: str, singles: list[str]) -> None:
-    assert list(one_by_one(sql)) == singles
+    assert list(split_by_table(sql)) == singles
 
 
 @pytest.mark.quick

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import pytest
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.parser.timestamps import datetime_of, moment_us, span_us
+from duckraft.engine.parser.timestamps import datetime_of, parse_timestamp_us, span_us
 
 NOW_US = 1_800_000_000_000_000
 NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
@@ -18,7 +18,7 @@ NOON = datetime(2026, 1, 31, 12, tzinfo=UTC)
     [("now", 0), ("10 minutes ago", 600_000_000), (" 1H 30min AGO", 5_400_000_000), ("0.25s ago", 250_000)],
 )
 def test_a_moment_may_be_counted_back_from_now(text: str, before_us: int) -> None:
-    assert moment_us(text, now_us=NOW_US) == NOW_US - before_us
+    assert parse_timestamp_us(text, now_us=NOW_US) == NOW_US - before_us
 
 
 @pytest.mark.parametrize(
@@ -32,12 +32,12 @@ def test_a_moment_may_be_counted_back_from_now(text: str, before_us: int) -> Non
     ],
 )
 def test_a_time_is_of_the_zone_that_it_names_or_else_of_the_given_one(text: str) -> None:
-    assert datetime_of(moment_us(text, "Europe/Berlin")) == NOON
+    assert datetime_of(parse_timestamp_us(text, "Europe/Berlin")) == NOON
 
 
 def test_microseconds_are_kept() -> None:
     moment = NOON.replace(microsecond=999_999)
-    assert datetime_of(moment_us(str(moment))) == moment
+    assert datetime_of(parse_timestamp_us(str(moment))) == moment
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_microseconds_are_kept() -> None:
 )
 def test_what_is_not_one_moment_is_refused(text: str) -> None:
     with pytest.raises(DataError) as caught:
-        moment_us(text, "Europe/Berlin")
+        parse_timestamp_us(text, "Europe/Berlin")
     assert caught.value.sqlstate == "22007"
 
 

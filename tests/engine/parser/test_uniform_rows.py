@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from duckraft.engine.parser.uniform_rows import with_unlike_rows
+from duckraft.engine.parser.uniform_rows import collapse_uniform_rows
 
 
 def test_rows_that_are_alike_are_left_out() -> None:
     sql = "FROM (VALUES ($1::INT, $2, 0), ($3::INT, $4, 1), ($5::DATE, $6, 2), ($7::INT, $8, 3)) WHERE $9"
-    assert with_unlike_rows(sql) == (
+    assert collapse_uniform_rows(sql) == (
         "FROM (VALUES ($1::INT, $2, 0), ($5::DATE, $6, 2)) WHERE $9",
         {3: 1, 4: 2, 7: 1, 8: 2},
     )
@@ -15,4 +15,4 @@ def test_rows_that_are_alike_are_left_out() -> None:
 
 def test_a_text_without_such_stays() -> None:
     for sql in ("INSERT INTO t DEFAULT VALUES", "VALUES ($1), ($2, $3)", "VALUES ($1), ("):
-        assert with_unlike_rows(sql) == (sql, {})
+        assert collapse_uniform_rows(sql) == (sql, {})

@@ -93,7 +93,7 @@ def test_the_cache_is_bounded(session: Session) -> None:
     version = session.database.catalog.version
     texts = [f"SELECT v AS name_{number} FROM t WHERE k > 0" for number in range(3)]
     for text in texts:
-        cache.keep_plan(text, None, Planned(session.plan(text), text, None))
+        cache.store_plan(text, None, Planned(session.plan(text), text, None))
     assert [cache.plan(text, None, version) is not None for text in texts] == [False, True, True]
     cache.clear()
     assert cache.plan(texts[2], None, version) is None
@@ -150,5 +150,5 @@ def test_a_plan_that_is_kept_late_leads_no_query_of_a_newer_layout_to_another_sh
         assert session.execute(sql, [0]).fetchall() == [("v0",)]
         # As a session does that has begun to plan before the switch.
         plans.keep(sql, late.shape)
-        plans.keep_plan(plan_key(sql, [0]), [0], late)
+        plans.store_plan(plan_key(sql, [0]), [0], late)
         assert session.execute(sql, [key]).fetchall() == [(f"v{key}",)]

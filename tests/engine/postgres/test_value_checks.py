@@ -11,7 +11,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import DataError, Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.parser.classify import StatementKind, classify
-from duckraft.engine.postgres.value_checks import KnownTexts, with_digits, written
+from duckraft.engine.postgres.value_checks import ValueCheckCache, value_checks_for, with_digits
 from duckraft.engine.session import Session
 from duckraft.proxy.postgres.state import ClientState
 
@@ -40,12 +40,12 @@ def session(database: Database) -> Iterator[Session]:
 
 def run(session: Session, sql: str, *values: object) -> None:
     """Run a statement as the server does."""
-    found = written(session, sql, classify(sql).kind)
+    found = value_checks_for(session, sql, classify(sql).kind)
     if found is None:
         session.execute(sql, values or None)
         return
     if not found.fits(values):
-        found = written(session, sql, classify(sql).kind, guards_all=True)
+        found = value_checks_for(session, sql, classify(sql).kind, guards_all=True)
     try:
         session.execute(with_digits(found.text, values), values or None)
     except Error as error:
@@ -124,13 +124,13 @@ def test_a_number_keeps_its_digits_wherever_it_stands() -> None:
 
 def test_an_update_of_other_columns_is_not_looked_at(session: Session) -> None:
     session.execute("CREATE TABLE marks (n INTEGER, word VARCHAR(3))")
-    assert written(session, "UPDATE marks SET n = n + 0.5", StatementKind.UPDATE) is None
+    assert value_checks_for(session, "UPDATE marks SET n = n + 0.5", StatementKind.UPDATE) is None
     with pytest.raises(DataError, match="too long"):
-        written(session, """UPDATE marks SET n = 1, "WORD" = 'long'""", StatementKind.UPDATE)
+        value_checks_for(session, """UPDATE marks SET n = 1, "WORD" = 'long'""", StatementKind.UPDATE)
 
 
 def test_a_known_text_is_looked_at_again_when_definitions_change(session: Session) -> None:
-    texts, sql = KnownTexts(), "INSERT INTO short (a) VALUES ($1)"
+    texts, sql = ValueCheckCache(), "INSERT INTO short (a) VALUES ($1)"
     session.execute("CREATE TABLE short (a VARCHAR(1))")
     kind = classify(sql).kind
     state = ClientState(session.database, lambda: session)

@@ -14,8 +14,8 @@ from duckraft.engine.consensus.raft.disk_log import DiskLog
 from duckraft.engine.consensus.raft.membership import Change, ChangeKind, Membership
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.replication.base_backup import fetch, found, send
-from duckraft.engine.replication.founding import found_from
+from duckraft.engine.replication.base_backup import bootstrap_empty, fetch, send
+from duckraft.engine.replication.bootstrap import bootstrap_from
 from duckraft.engine.replication.journal import Journal
 from duckraft.engine.replication.replica import Replica
 from duckraft.engine.storage.directory import JOURNAL_NAME
@@ -63,9 +63,9 @@ class Members:
         self.running: dict[int, Member] = {}
         self.cut: set[int] = set()
         if source is None:
-            found(path / "n1", CLUSTER, 1, shards)
+            bootstrap_empty(path / "n1", CLUSTER, 1, shards)
         else:
-            found_from(source, path / "n1", CLUSTER, 1)
+            bootstrap_from(source, path / "n1", CLUSTER, 1)
         self.start(1)
         for number in range(2, count + 1):
             self.join(number)

@@ -15,7 +15,7 @@ from duckraft.engine.errors import (
 from duckraft.engine.replication import replay
 from tests.engine.commands.ddl.transactional import migration
 
-from .helping import Helping
+from .helper_nodes import Helping
 from .in_process import Members, others, wait_for
 
 TABLE = "CREATE TABLE t (id INTEGER PRIMARY KEY, v VARCHAR) SHARD BY HASH (id) SHARDS 2"

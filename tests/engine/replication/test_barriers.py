@@ -20,7 +20,7 @@ def _sure(members: Members) -> Member:
     """The primary, when nobody else can lead for a while."""
     primary = members.primary()
     known = primary.replica.journal.barriers
-    wait_for(lambda: known.index(10) and known.leads_for_sure())
+    wait_for(lambda: known.index(10) and known.has_leader_lease())
     return primary
 
 
@@ -38,7 +38,7 @@ def test_a_primary_that_hands_over_is_not_sure_any_more(
         driver.transfer_leadership(2)
         wait_for(lambda: members.running[2].replica.journal.driver.status().leads)
         assert driver.status().leads
-        assert not primary.replica.journal.barriers.leads_for_sure()
+        assert not primary.replica.journal.barriers.has_leader_lease()
 
 
 def test_a_primary_whose_machine_has_slept_is_not_sure_any_more(
@@ -48,7 +48,7 @@ def test_a_primary_whose_machine_has_slept_is_not_sure_any_more(
     with Members(tmp_path, count=1, shards=1) as members:
         primary, clock = _sure(members), time.clock_gettime
         monkeypatch.setattr(time, "clock_gettime", lambda which: clock(which) + 60)
-        assert not primary.replica.journal.barriers.leads_for_sure()
+        assert not primary.replica.journal.barriers.has_leader_lease()
 
 
 @pytest.mark.slow
@@ -64,7 +64,7 @@ def test_a_primary_is_sure_for_no_longer_than_others_may_wait_though_it_has_not_
             CLUSTER_SETTINGS["failure_timeout"].checked("99ms")
         clock, asked_s = time.clock_gettime, time.clock_gettime(time.CLOCK_BOOTTIME)
         monkeypatch.setattr(time, "clock_gettime", lambda which: max(clock(which), asked_s + least_s))
-        assert not primary.replica.journal.barriers.leads_for_sure()
+        assert not primary.replica.journal.barriers.has_leader_lease()
 
 
 @pytest.mark.slow
@@ -73,11 +73,11 @@ def test_a_new_primary_asks_until_it_has_applied_what_others_have_committed(
 ) -> None:
     monkeypatch.setattr(barriers, "LEASE_S", 60)
     with Members(tmp_path, count=1, shards=1) as members:
-        assert _sure(members).replica.journal.leads_for_sure()
+        assert _sure(members).replica.journal.has_leader_lease()
         members.stop(1)
         with monkeypatch.context() as patch:
             patch.setattr(Journal, "open", lambda *_: False)  # As if much were left to apply.
             journal = members.start(1).replica.journal
-            wait_for(lambda: journal.barriers.index(10) and journal.barriers.leads_for_sure())
-            assert not journal.leads_for_sure()
-        wait_for(journal.leads_for_sure)
+            wait_for(lambda: journal.barriers.index(10) and journal.barriers.has_leader_lease())
+            assert not journal.has_leader_lease()
+        wait_for(journal.has_leader_lease)

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.admin.measurements.checksums import Moment
+from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError, QueryCanceledError
 from duckraft.engine.gateway.gateway import Gateway
@@ -29,7 +29,7 @@ def runs(database: Database, session: Session) -> Iterator[ChecksumRuns]:
 def test_a_run_tells_of_the_moment_at_which_it_began(
     database: Database, session: Session, runs: ChecksumRuns
 ) -> None:
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         expected = moment.checksums()
     with ThreadPoolExecutor(1) as asking:
         early = asking.submit(runs.result, "a", 60.0)
@@ -49,16 +49,16 @@ def test_a_run_that_does_not_begin_in_time_is_told(runs: ChecksumRuns) -> None:
 def test_a_moment_that_cannot_be_taken_fails_only_who_asks(
     monkeypatch: pytest.MonkeyPatch, runs: ChecksumRuns
 ) -> None:
-    def full(_: Gateway) -> Moment:
+    def full(_: Gateway) -> ChecksumSnapshot:
         raise OperationalError("out of memory", sqlstate="53200")
 
-    monkeypatch.setattr(checksum_runs, "Moment", full)
+    monkeypatch.setattr(checksum_runs, "ChecksumSnapshot", full)
     runs.begin("a", 17)
     assert sqlstate_of(lambda: runs.result("a", 60.0)) == "53200"
 
 
 def test_old_runs_are_forgotten(runs: ChecksumRuns) -> None:
-    for number in range(checksum_runs.KEPT + 1):
+    for number in range(checksum_runs.RETAINED_RUNS + 1):
         runs.begin(str(number), number)
     assert runs.result("1", 60.0)[0] == 1
     assert sqlstate_of(lambda: runs.result("0", 0.01)) == "57P03"

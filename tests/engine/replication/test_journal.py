@@ -99,7 +99,7 @@ def test_no_commit_is_shown_early_that_stands_behind_a_mark(
         primary = members.primary()
         primary.run(TABLE)
         log = primary.replica.journal
-        log.acknowledging.mode = "async"
+        log.ack_policy.mode = "async"
         members.cut.add(primary.number)
         primary.run("INSERT INTO t VALUES (1, 'before')")
         reached: list[object] = []
@@ -184,10 +184,10 @@ def test_commits_that_are_acknowledged_early_are_forgotten_when_they_are_committ
         indexes = [log.append(Record(Kind.COMMIT, "a", {})) for _ in range(20)]
         wait_for(lambda: log.driver.status().committed >= indexes[-1])
         for index in indexes:
-            log.need_not_wait(index)
+            log.mark_asynchronous(index)
             log.wait(index)
             log.applied(index)
-        log.wait_for_early(indexes[-1])
+        log.wait_for_async_commits(indexes[-1])
         assert log.wait_applied(indexes[-1], 10)
         assert not log._tickets
 
@@ -205,7 +205,7 @@ def test_no_checkpoint_has_what_only_this_node_has(tmp_path: Path, monkeypatch: 
     with Members(tmp_path, count=2, shards=1) as members:
         primary = members.primary()
         primary.run(TABLE)
-        primary.replica.journal.acknowledging.mode = "async"
+        primary.replica.journal.ack_policy.mode = "async"
         members.cut.add(primary.number)
         primary.run("INSERT INTO t VALUES (1, 'early')")
         monkeypatch.setattr(journal, "OUTCOME_S", 0.1)
@@ -239,12 +239,12 @@ def test_definitions_are_there_before_rows_that_came_later(tmp_path: Path) -> No
         with other.replica.gateway.transactions.stores[0].mutex:  # Its replay waits for it.
             primary.run("INSERT INTO t VALUES (1, 'a')")
             inserted = primary.replica.journal.position
-            assert log.wait_defined(inserted, 10)
+            assert log.wait_catalog(inserted, 10)
             assert not log.wait_applied(inserted, 0)
             primary.run("CREATE VIEW later AS FROM t")
             defined = primary.replica.journal.position
-            assert not log.wait_defined(defined, 0.1)
-        assert log.wait_defined(defined, 10)
+            assert not log.wait_catalog(defined, 0.1)
+        assert log.wait_catalog(defined, 10)
         assert other.run("FROM later") == [(1, "a")]
 
 
@@ -256,7 +256,7 @@ def test_the_progress_of_a_task_is_no_definition(tmp_path: Path) -> None:
         with other.replica.gateway.transactions.stores[0].mutex:
             primary.run("INSERT INTO t VALUES (1, 'a')")
             next_epoch(primary.replica.gateway)
-            assert other.replica.journal.wait_defined(primary.replica.journal.position, 10)
+            assert other.replica.journal.wait_catalog(primary.replica.journal.position, 10)
             assert other.replica.gateway.catalog.resharding.epoch == 0
 
 
@@ -287,7 +287,7 @@ def test_a_record_that_was_refused_half_way_is_no_part_of_the_next_one(
 @pytest.mark.quick
 def test_a_commit_waits_for_little_of_a_load(members: Members, monkeypatch: pytest.MonkeyPatch) -> None:
     """What a load appends while nothing is committed is bounded, and nobody else waits for its turn."""
-    monkeypatch.setattr(journal, "_UNDER_WAY_BYTES", 1000)
+    monkeypatch.setattr(journal, "_IN_FLIGHT_BYTES", 1000)
     primary = members.primary()
     members.cut.add(primary.number)
     log = primary.replica.journal

@@ -79,7 +79,7 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
     other, log = others(members, primary)[0], primary.replica.journal
     primary.run("CREATE TABLE t (id BIGINT, v DOUBLE) SHARD BY HASH (id)")
     stalled, resumed = threading.Event(), threading.Event()
-    holds, has_locks = primary.replica.gateway.transactions.holds, primary.replica._has_locks
+    holds, has_locks = primary.replica.gateway.transactions.holds, primary.replica._restore_locks
     committing, attempts = holds.committing, []
 
     def stall(commit):
@@ -92,7 +92,7 @@ def test_a_commit_that_stalls_across_a_reelection_is_refused(
         return has_locks(term)
 
     monkeypatch.setattr(holds, "committing", stall)
-    monkeypatch.setattr(primary.replica, "_has_locks", attempt)
+    monkeypatch.setattr(primary.replica, "_restore_locks", attempt)
     with ThreadPoolExecutor(1) as pool:
         insert = pool.submit(primary.run, f"INSERT INTO t SELECT range, random() FROM range({rows})")
         assert stalled.wait(60)

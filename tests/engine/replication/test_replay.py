@@ -20,7 +20,7 @@ from duckraft.engine.transactions.supervisor import Supervisor
 def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(replay, "_PATIENCE_S", 0.1)  # Less than it takes to look for room again.
+    monkeypatch.setattr(replay, "_CONFLICT_TIMEOUT_S", 0.1)  # Less than it takes to look for room again.
     problems = [OperationalError("full", sqlstate="53100"), OperationalError("in the way", sqlstate="40001")]
 
     def apply(_: object) -> None:
@@ -31,7 +31,7 @@ def test_who_has_waited_for_room_still_has_patience_with_who_is_in_the_way(
     played = cast("Any", None)
     one = Replay(cast("Any", gateway), played, played, played, played, lambda: None, Event())
     monkeypatch.setattr(one, "_apply", apply)
-    one._insist(Change(1, 1, b"", ()))
+    one._apply_with_retries(Change(1, 1, b"", ()))
     assert problems == []
 
 
@@ -52,4 +52,4 @@ def test_what_a_newer_version_has_written_stops_a_node_and_costs_it_no_files(
 
     monkeypatch.setattr(one, "_apply", apply)
     with pytest.raises(LogDamagedError):
-        one._insist(change)
+        one._apply_with_retries(change)

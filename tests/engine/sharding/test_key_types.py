@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from duckraft.engine.errors import DataError
-from duckraft.engine.sharding import CANNOT_TELL, coerce
+from duckraft.engine.sharding import UNDECIDED, coerce
 from duckraft.engine.sharding.key_types import KeyType
 from duckraft.engine.sharding.keys import find_key_type
 from duckraft.engine.sharding.stable_hash import NULL_HASH
@@ -126,7 +126,7 @@ def test_a_coerced_literal_compares_as_duckdb_compares_the_literal(
 ) -> None:
     literal = data.draw(LITERALS)
     meant = coerce(literal, type_name)
-    if meant is CANNOT_TELL:
+    if meant is UNDECIDED:
         return
     key_type = key_type_of(type_name)
     wanted = key_type.canonical(meant)
@@ -164,7 +164,7 @@ def test_a_coerced_literal_compares_as_duckdb_compares_the_literal(
     ],
 )
 def test_a_literal_whose_meaning_is_not_certain_is_not_guessed(value: Any, type_name: str) -> None:
-    assert coerce(value, type_name) is CANNOT_TELL
+    assert coerce(value, type_name) is UNDECIDED
 
 
 @pytest.mark.parametrize("type_name", TYPE_NAMES)

@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.checksum import Checksum, checksum
-from duckraft.engine.storage.settings import settle
+from duckraft.engine.storage.settings import apply_baseline
 from duckraft.engine.types import Column
 
 
@@ -16,7 +16,7 @@ def _of(query: str, *, zone: str = "UTC") -> Checksum:
     connection = duck.open_instance()
     duck.execute(connection, f"SET TimeZone = '{zone}'")
     duck.execute(connection, f"CREATE TABLE t AS {query}")
-    settle(connection)
+    apply_baseline(connection)
     return checksum(connection, "t", [Column(row[0], row[1]) for row in duck.rows(connection, "DESCRIBE t")])
 
 
@@ -83,7 +83,7 @@ def test_the_time_zone_of_the_session_does_not_matter() -> None:
 
 def test_macros_called_like_its_functions_do_not_matter() -> None:
     connection = duck.open_instance()
-    settle(connection)
+    apply_baseline(connection)
     duck.execute(connection, "CREATE TABLE t AS SELECT 1 AS a, INTERVAL 1 DAY AS b")
     columns = [Column("a", "INTEGER"), Column("b", "INTERVAL")]
     before = checksum(connection, "t", columns)

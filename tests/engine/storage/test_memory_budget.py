@@ -12,7 +12,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.monitoring.alerts.builtin import OF_ALL
+from duckraft.engine.monitoring.alerts.builtin import COMMON_RULES
 from duckraft.engine.storage import duck
 from duckraft.engine.storage.memory_budget import MemoryBudget, Usage, largest
 from tests.engine.damage import error_of
@@ -45,7 +45,7 @@ def test_work_that_is_insisted_on_gets_what_it_needs():
         budget, sql = MemoryBudget(), "SELECT len(list(i)) FROM range(6000000) r(i)"
         budget.attach(instance, "5MB")
         assert error_of(lambda: duck.rows(connection, sql)).sqlstate == "53200"
-        assert budget.insist(lambda: duck.rows(connection, sql)) == [(6_000_000,)]
+        assert budget.run_with_reserve(lambda: duck.rows(connection, sql)) == [(6_000_000,)]
         assert error_of(lambda: duck.rows(connection, sql)).sqlstate == "53200"
         budget.attach(None)
 
@@ -100,7 +100,7 @@ def test_a_table_whose_index_has_outgrown_the_limit_takes_no_loads_and_stays_usa
                     break
         assert refusals == 4
         assert "exceeding memory_limit (24 MB)" in caplog.text
-        alert = next(f"SELECT {rule.condition}" for rule in OF_ALL if rule.name == "legacy_indexes")
+        alert = next(f"SELECT {rule.condition}" for rule in COMMON_RULES if rule.name == "legacy_indexes")
         assert rows(session, alert) == [(True,)]
         session.execute(load.format("heap"))
         assert rows(session, "SELECT count(*), count(id) FROM t") == [(loads * 50_000,) * 2]

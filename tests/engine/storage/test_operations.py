@@ -25,7 +25,7 @@ from duckraft.engine.storage.operations import (
     joined,
 )
 from duckraft.engine.storage.rows import CHUNK_BYTES, ROWS_NAME, rows_of
-from duckraft.engine.storage.settings import SETTLED, deviating, settle
+from duckraft.engine.storage.settings import BASELINE, apply_baseline, deviating
 
 
 class _Number(IntEnum):
@@ -268,7 +268,7 @@ def test_rows_that_are_damaged_are_said_to_be() -> None:
 
 def test_an_operation_runs_with_the_settings_it_was_written_with() -> None:
     connection = duck.open_instance()
-    settle(connection)
+    apply_baseline(connection)
     duck.execute(connection, "CREATE TABLE t (moment TIMESTAMPTZ, half DOUBLE)")
     settings = (("TimeZone", "Europe/Berlin"), ("integer_division", "true"))
     apply(connection, Operation("INSERT INTO t VALUES ('2020-01-01 12:00', 3 / 2)", settings=settings))
@@ -279,13 +279,13 @@ def test_an_operation_runs_with_the_settings_it_was_written_with() -> None:
 
 def test_settings_that_deviate_are_found_and_can_be_set() -> None:
     connection = duck.open_instance()
-    for name, value in SETTLED.items():
+    for name, value in BASELINE.items():
         duck.execute(connection, f"SET {name} = '{value}'")
     assert deviating(connection) == ()
     duck.execute(connection, "SET TimeZone = 'Asia/Tokyo'")
     duck.execute(connection, "SET error_on_division_by_zero = false")
     assert deviating(connection) == (("TimeZone", "Asia/Tokyo"), ("error_on_division_by_zero", "false"))
-    settle(connection)
+    apply_baseline(connection)
     assert deviating(connection) == ()
 
 

@@ -70,7 +70,7 @@ class LockScript:
         return f"waits for {', '.join(others)}"
 
     def _circle(self, request: Request) -> str:
-        circle = deadlock.find_circle(self._table, request)
+        circle = deadlock.find_cycle(self._table, request)
         if circle is None:
             return "none"
         names = [one.transaction for one in [*circle, circle[0]]]

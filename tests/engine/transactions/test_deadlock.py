@@ -30,7 +30,7 @@ def test_a_circle_of_any_length_is_found_from_the_request_that_closes_it(size: i
     owners = [f"t{number:03}" for number in range(size)]
     random.Random(size).shuffle(owners)
     requests = _ring(table, owners)
-    circle = deadlock.find_circle(table, requests[-1])
+    circle = deadlock.find_cycle(table, requests[-1])
     assert circle is not None
     assert set(circle) == set(requests)
     assert deadlock.youngest(circle).owner == max(owners)
@@ -41,14 +41,14 @@ def test_a_chain_is_no_circle() -> None:
     table = LockTable()
     requests = _ring(table, ["t1", "t2", "t3"])
     table.withdraw(requests[0])
-    assert deadlock.find_circle(table, requests[-1]) is None
+    assert deadlock.find_cycle(table, requests[-1]) is None
 
 
 @pytest.mark.parametrize("gone", [0, 1, 2])
 def test_a_circle_that_has_dissolved_meanwhile_kills_nobody(gone: int) -> None:
     table = LockTable()
     requests = _ring(table, ["t1", "t2", "t3"])
-    circle = deadlock.find_circle(table, requests[-1])
+    circle = deadlock.find_cycle(table, requests[-1])
     assert circle is not None
     table.withdraw(requests[gone])
     assert not deadlock.still_exists(table, circle)
@@ -58,7 +58,7 @@ def test_the_same_transactions_that_wait_for_each_other_no_more_are_left_alone()
     """t1 has given back what t2 waited for and t2 waits again, for somebody else: all are waiting, but in no circle."""
     table = LockTable()
     first, second = _ring(table, ["t1", "t2"])
-    circle = deadlock.find_circle(table, second)
+    circle = deadlock.find_cycle(table, second)
     assert circle is not None
     assert table.release("t1", ("t1",)) == [second]
     assert table.try_acquire("t3", ("z",), Mode.EXCLUSIVE)
@@ -75,7 +75,7 @@ def test_those_who_all_wait_but_not_for_each_other_any_more_are_left_alone() -> 
     assert table.request("t2", ("x",), Mode.EXCLUSIVE) is not None
     closing = table.request("t1", ("y",), Mode.EXCLUSIVE)
     assert closing is not None
-    circle = deadlock.find_circle(table, closing)
+    circle = deadlock.find_cycle(table, closing)
     assert circle is not None
     assert table.release("t1", ("x",)) == []
     assert all(table.is_waiting(request) for request in circle)
@@ -87,12 +87,12 @@ def test_one_who_waits_for_a_circle_is_not_part_of_it() -> None:
     _ring(table, ["t1", "t2"])
     bystander = table.request("t9", ("t1",), Mode.SHARED)
     assert bystander is not None
-    assert deadlock.find_circle(table, bystander) is None
+    assert deadlock.find_cycle(table, bystander) is None
 
 
 def test_a_record_says_who_waited_for_what_and_ran_what() -> None:
     table = LockTable()
-    circle = deadlock.find_circle(table, _ring(table, ["t1", "t2"])[-1])
+    circle = deadlock.find_cycle(table, _ring(table, ["t1", "t2"])[-1])
     assert circle is not None
     found = deadlock.record(circle, lambda owner: f"UPDATE of {owner}", at=12.5)
     assert found == deadlock.Deadlock(
@@ -137,7 +137,7 @@ def test_looking_when_a_wait_begins_finds_every_deadlock(steps: list[tuple[int, 
         if request is None:
             continue
         stuck = _stuck(table)
-        circle = deadlock.find_circle(table, request)
+        circle = deadlock.find_cycle(table, request)
         assert (circle is not None) == bool(stuck), "each deadlock is resolved before the next can arise"
         if circle is None:
             continue
@@ -148,7 +148,7 @@ def test_looking_when_a_wait_begins_finds_every_deadlock(steps: list[tuple[int, 
             assert deadlock.still_exists(table, circle)
             if not any(table.overtake(one) for one in circle):
                 table.withdraw(deadlock.youngest(circle))
-            circle = deadlock.find_circle(table, request)
+            circle = deadlock.find_cycle(table, request)
         assert not _stuck(table)
         held = [line for line in table.snapshot() if line.granted]
         assert all(

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from duckraft.engine.transactions.locks import LockTable, Mode, Request, compatible, together
+from duckraft.engine.transactions.locks import LockTable, Mode, Request, combine_modes, compatible
 from tests.engine.transactions.lock_scripts import LockScript
 from tests.golden import check_file
 
@@ -45,7 +45,7 @@ def test_modes_conflict_where_one_may_write_what_the_other_may_touch(one: Mode, 
 @pytest.mark.parametrize(("one", "other"), list(product(Mode, Mode)))
 def test_two_modes_together_allow_what_both_do_and_no_more(one: Mode, other: Mode) -> None:
     both = tuple(a or b for a, b in zip(_allows(one), _allows(other), strict=True))
-    assert _allows(together(one, other)) == both
+    assert _allows(combine_modes(one, other)) == both
 
 
 _OWNERS = ("t1", "t2", "t3", "t4", "s1")
@@ -144,7 +144,7 @@ class _Model:
         counted: dict[tuple[str, str], Mode] = {}
         for (owner, name, mode), count in self.counts.items():
             if count:
-                counted[owner, name] = together(counted.get((owner, name), mode), mode)
+                counted[owner, name] = combine_modes(counted.get((owner, name), mode), mode)
         assert {(line.owner, str(line.resource[0])): line.mode for line in held} == counted
         assert sorted(line.owner for line in lines if not line.granted) == sorted(
             request.owner for request in self.waiting

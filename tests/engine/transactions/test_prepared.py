@@ -10,7 +10,7 @@ from unittest.mock import patch
 
 import pytest
 
-from duckraft.engine.backup.restoring import Target
+from duckraft.engine.backup.point_in_time import Target
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError, OperationalError
 from duckraft.engine.storage import duck, operations
@@ -19,7 +19,7 @@ from duckraft.engine.transactions import prepared, store, writer
 from duckraft.engine.transactions.keyed_writes import KeyedWrites
 from tests.engine.backup.archived import archiver_of, open_archived, restored, rows
 from tests.engine.backup.standby.pair import Pair, run
-from tests.engine.cdc.stream import following
+from tests.engine.cdc.stream import consumer
 from tests.engine.replication.in_process import Members, others, wait_for
 
 pytestmark = pytest.mark.slow
@@ -107,7 +107,7 @@ def test_a_load_is_executed_and_logged_once(database: Database, monkeypatch: pyt
 
 def stored_parts(database: Database) -> int:
     shards = " UNION ALL ".join(f"FROM duckraft_s{number}.duckraft.prepared" for number in (0, 1))
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return connection.execute(f"SELECT count(*) FROM ({shards}) WHERE part > 0").fetchall()[0][0]
 
 
@@ -269,13 +269,13 @@ def test_a_standby_follows_it_and_can_commit_it_after_promotion(tmp_path: Path) 
 
 
 def test_a_change_stream_shows_it_at_the_commit(tmp_path: Path) -> None:
-    with following.archived(tmp_path, TABLE) as connection:
-        before = following.now(connection)
-        following.run(connection, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", *LOAD, PREPARE)
-        between = following.now(connection)
-        following.run(connection, COMMIT)
+    with consumer.archived(tmp_path, TABLE) as connection:
+        before = consumer.now(connection)
+        consumer.run(connection, *LOAD, PREPARE, "ROLLBACK PREPARED 'p'", *LOAD, PREPARE)
+        between = consumer.now(connection)
+        consumer.run(connection, COMMIT)
         for position in (before, between):
-            (changes,) = following.told(connection, position, "t")
+            (changes,) = consumer.told(connection, position, "t")
             assert sorted((kind, *row[:2]) for kind, row in changes) == [
                 ("insert", k, 2) for k in range(ROWS)
             ]
@@ -319,10 +319,10 @@ def test_point_writes_stay_prepared_across_elections(members: Members, returns: 
 
 
 def test_point_writes_reach_a_restore_and_a_change_stream(tmp_path: Path) -> None:
-    with following.archived(tmp_path, TABLE) as connection:
-        before = following.now(connection)
-        following.run(connection, *WARM_UP, *POINTS, PREPARE, COMMIT)
-        (changes,) = following.told(connection, before, "t")
+    with consumer.archived(tmp_path, TABLE) as connection:
+        before = consumer.now(connection)
+        consumer.run(connection, *WARM_UP, *POINTS, PREPARE, COMMIT)
+        (changes,) = consumer.told(connection, before, "t")
         assert sorted((kind, *row[:2]) for kind, row in changes) == [
             ("insert", key, 5 if key == 1 else 1) for key in range(6)
         ]

@@ -19,7 +19,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from duckraft.engine.backup.restoring import LATEST, choose, restore
+from duckraft.engine.backup.point_in_time import LATEST, choose_base_backup, restore
 from duckraft.engine.catalog.store import CatalogStore
 from duckraft.engine.database import Database
 from duckraft.engine.errors import LogDamagedError
@@ -117,7 +117,7 @@ def test_the_archive_continues_with_the_records_that_it_lacked(path: Path) -> No
     store.save(replace(catalog, archive=replace(catalog.archive, location=str(folder / "archive"))))
     (folder / "database" / "archive" / catalog.archive.timeline / "owner").unlink()  # Or it counts as a copy.
     objects = Objects.open(str(folder / "archive"))
-    timeline, base = choose(objects, LATEST)
+    timeline, base = choose_base_backup(objects, LATEST)
     with Database.open(folder / "database", threads=1) as database:
         change(database.session(), 6)
     restore(timeline, base, folder / "restored", threads=1)

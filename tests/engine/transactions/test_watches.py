@@ -22,7 +22,7 @@ def test_keys_are_told_once_and_only_of_its_tables():
 
 
 def test_a_whole_shard_and_too_many_keys_are_any(monkeypatch):
-    monkeypatch.setattr(watches, "MOST_KEYS", 2)
+    monkeypatch.setattr(watches, "MAX_KEYS", 2)
     watch = Watches().begin(TABLES)
     watch.note([(rows_on(("main", "t"), 0), None), (rows_on(("main", "t"), 0), (1,))])
     watch.note((rows_on(("main", "u"), 0), (key,)) for key in range(3))

@@ -13,7 +13,7 @@ from duckraft.proxy.client import RemoteSession, connect_remote
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.two_nodes import two_nodes
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 
 @pytest.fixture

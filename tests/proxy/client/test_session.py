@@ -33,7 +33,7 @@ from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling, until
 from tests.engine.two_nodes import two_nodes
 from tests.proxy.certificates import make_certificate
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 LONG = "SELECT sum(a.range * b.range) FROM range(10000000) a, range(1000000) b"
 

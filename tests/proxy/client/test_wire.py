@@ -15,14 +15,14 @@ from duckraft.engine.storage.rows import packed
 from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.client.target import Target
 from duckraft.proxy.client.wire import Wire
-from duckraft.proxy.lines.batches import told_schema
+from duckraft.proxy.lines.batches import encode_schema
 from duckraft.proxy.lines.framing import MARKER, frame_header
 
 BATCH = pa.record_batch({"a": [1, 2, 3]})
 STREAM = packed(BATCH)
 FRAME = frame_header([STREAM]) + STREAM
 VALUES = {"id": 1, "columns": [{"name": "a", "type": "BIGINT"}], "tag": "SELECT"}
-HEADER = json.dumps({**VALUES, "schema": told_schema(BATCH.schema)}).encode() + b"\n"
+HEADER = json.dumps({**VALUES, "schema": encode_schema(BATCH.schema)}).encode() + b"\n"
 
 Ends = tuple[Wire, socket.socket]
 

@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.proxy.http import application
-from tests.proxy.http.watching import Watching, watching
+from tests.proxy.http.dashboard_client import Watching, watching
 
 
 @pytest.fixture(scope="module")
@@ -110,7 +110,7 @@ def test_many_who_look_leave_room_for_those_who_probe(
 ) -> None:
     with node.changes() as changes:
         assert next(changes)
-        monkeypatch.setattr(application, "MOST_STREAMS", 1)
+        monkeypatch.setattr(application, "MAX_STREAMS", 1)
         refused = node.ask("/changes")
         assert (refused.status, refused.text) == (503, "Too many dashboard connections to this node.\n")
 

@@ -6,15 +6,15 @@ import socket
 from contextlib import ExitStack
 
 from duckraft.engine.database import Database
-from duckraft.proxy.http.connection import MOST_CONNECTIONS
+from duckraft.proxy.http.connection import MAX_CONNECTIONS
 
-from .watching import watching
+from .dashboard_client import watching
 
 
 def test_who_asks_nothing_keeps_nobody_out() -> None:
     with Database.open(shards=1) as database, watching(database) as page, ExitStack() as open_ones:
         address = (page.page.address.host, page.page.address.port)
-        for number in range(MOST_CONNECTIONS + 20):
+        for number in range(MAX_CONNECTIONS + 20):
             client = open_ones.enter_context(socket.create_connection(address, timeout=30))
             client.sendall(b"GET /metrics HTTP/1.1\r\n" if number % 2 else b"")
         assert page.ask("/metrics").status == 200

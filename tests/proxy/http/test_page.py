@@ -6,8 +6,8 @@ import pytest
 from playwright.sync_api import expect
 
 from duckraft.engine.database import Database
-from tests.browsing import browsing
-from tests.proxy.http.watching import watching
+from tests.browser import browsing
+from tests.proxy.http.dashboard_client import watching
 
 pytestmark = pytest.mark.slow
 

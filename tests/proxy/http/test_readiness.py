@@ -15,7 +15,7 @@ from duckraft.proxy.http.readiness import why_not_ready
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.duckdb_faults import internal_error
 from tests.engine.replication.in_process import wait_for
-from tests.proxy.http.watching import watching
+from tests.proxy.http.dashboard_client import watching
 
 
 def lose_primary(cluster: FakeCluster) -> None:

@@ -16,7 +16,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.lines.framing import MARKER, Frame
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 INSERT = 'INSERT INTO t FROM "rows handed in"'
 TABLE = "CREATE OR REPLACE TABLE t (id BIGINT, name VARCHAR) SHARD BY HASH (id)"

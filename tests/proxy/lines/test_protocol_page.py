@@ -25,7 +25,7 @@ from duckraft.proxy.lines import states
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 PAGE = Path(__file__).parents[3] / "docs" / "specifications" / "line-protocol.md"
 _BLOCK = re.compile(r"^```transcript ?(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)

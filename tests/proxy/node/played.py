@@ -15,8 +15,8 @@ from duckraft.engine.consensus.raft.driver import Status
 from duckraft.engine.consensus.raft.membership import Membership
 from duckraft.engine.transactions.transactions import Transactions
 from duckraft.proxy.node.failure_detector import FailureDetector
-from duckraft.proxy.node.reports import Heard, Report
-from duckraft.proxy.node.vacancy import Vacancy
+from duckraft.proxy.node.primary_monitor import PrimaryMonitor
+from duckraft.proxy.node.reports import ReceivedReport, Report
 
 COMMITTED = 10_000
 """So many entries the log has."""
@@ -35,7 +35,10 @@ class Played:
 
     def __init__(self, leader: int = 1) -> None:
         self.successors: list[int] = []
-        self.heard = {2: Heard(report("n2"), time.monotonic()), 3: Heard(report("n3"), time.monotonic())}
+        self.heard = {
+            2: ReceivedReport(report("n2"), time.monotonic()),
+            3: ReceivedReport(report("n3"), time.monotonic()),
+        }
         self.status = Status(
             id=1,
             term=5,
@@ -74,4 +77,4 @@ class Played:
         reports = SimpleNamespace(heard=lambda: self.heard)
         self.state, self.links, self.reports = cast("tuple[Any, Any, Any]", (state, links, reports))
         self.detector = FailureDetector(self.links, self.reports, self.state)
-        self.vacancy = Vacancy(self.replica, self.state, self.reports, self.detector)
+        self.primary_monitor = PrimaryMonitor(self.replica, self.state, self.reports, self.detector)

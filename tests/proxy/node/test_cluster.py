@@ -13,7 +13,7 @@ import pytest
 from duckraft.engine.consensus.coordination.membership import Member
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.node.cluster import NodeCluster
-from duckraft.proxy.node.reports import Heard
+from duckraft.proxy.node.reports import ReceivedReport
 
 from .played import Played, report
 
@@ -65,9 +65,9 @@ def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
     node.links.ask = lambda *_: [b""]
     node.reports.lag_s = lambda _: 0.0
     primary = replace(report("n1"), is_primary=True, behind_bytes={"2": 0})
-    node.heard[1] = Heard(primary, time.monotonic())
+    node.heard[1] = ReceivedReport(primary, time.monotonic())
     duties: Any = SimpleNamespace(
-        reports=node.reports, state=node.state, detector=node.detector, vacancy=node.vacancy
+        reports=node.reports, state=node.state, detector=node.detector, vacancy=node.primary_monitor
     )
     played: Any = None
     cluster = NodeCluster(node.links, node.replica, played, played, duties, played, played, played)
@@ -75,7 +75,7 @@ def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
         cluster.repair("n2", 0.0)  # It has not even noticed yet.
 
     def begin_anew(*_: object) -> list[bytes]:
-        node.heard[2] = Heard(report("n2", started_at=1.0), time.monotonic())
+        node.heard[2] = ReceivedReport(report("n2", started_at=1.0), time.monotonic())
         return [b""]
 
     node.links.ask = begin_anew

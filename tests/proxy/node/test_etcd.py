@@ -80,13 +80,13 @@ def test_while_etcd_is_away_changes_go_on_and_nodes_start(
         first = nodes.start("n1")
         with pytest.raises(StoreUnavailableError):
             first.coordination.members.set_state("n2", MemberState.DRAINING, timeout_s=0.1)
-        assert "cannot be reached" in first.coordination.look_after({1, 2})
+        assert "cannot be reached" in first.coordination.maintain({1, 2})
         assert ClusterConfiguration(first.coordination.store).read(serializable=True).settings == {"k": "v"}
         nodes.ask("CREATE TABLE t AS SELECT 7 AS a")
         assert nodes.ask("SELECT a FROM t") == [(7,)]
 
         member.start()
-        assert comes_true(lambda: first.coordination.look_after(None) == "")
+        assert comes_true(lambda: first.coordination.maintain(None) == "")
         assert comes_true(lambda: present(first) == {"n1", "n2"})
 
 
@@ -101,8 +101,8 @@ def test_keys_that_etcd_has_lost_are_put_back_and_nobody_counts_as_removed(
     assert nodes.etcd is not None
     with EtcdStore([member.url], namespace=nodes.etcd.prefix.encode()) as etcd:
         etcd.commit(Transaction(then=(Delete(b"", prefix=True),)))
-    assert "lost" in first.coordination.look_after(None)
-    assert first.coordination.look_after({1, 2}) == ""
+    assert "lost" in first.coordination.maintain(None)
+    assert first.coordination.maintain({1, 2}) == ""
     assert settings.read().settings == {"k": "v"}
     assert comes_true(lambda: present(first) == {"n1", "n2"})
     assert nodes.failures == {}
@@ -125,10 +125,10 @@ def test_an_etcd_that_is_set_back_to_a_backup_makes_nobody_a_stranger(tmp_path: 
         shutil.rmtree(files)
         backup.rename(files)
         member.start()
-        assert comes_true(lambda: "lost keys" in second.coordination.look_after(None))
+        assert comes_true(lambda: "lost keys" in second.coordination.maintain(None))
         with pytest.raises(StoreUnavailableError, match="lost keys"):
             first.change_groups(Change(ChangeKind.REMOVE, 2), 1.0)
-        assert first.coordination.look_after({1, 2}) == ""
+        assert first.coordination.maintain({1, 2}) == ""
         assert settings.read().settings == {"k": "v"}
         assert comes_true(lambda: present(first) == {"n1", "n2"})
         assert nodes.failures == {}
@@ -144,9 +144,9 @@ def test_a_primary_that_does_not_know_all_members_leaves_it_to_another_to_put_th
         coordination.members.join(Member("n1", "id1", "127.0.0.1:1"))
         assert comes_true(lambda: len(coordination.members.members(serializable=True)) == 1)
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
-        assert "FAILOVER" in coordination.look_after({1, 2})
+        assert "FAILOVER" in coordination.maintain({1, 2})
         assert owner(store) is None
-        assert coordination.look_after({1}) == ""
+        assert coordination.maintain({1}) == ""
         assert owner(store) == cluster
 
 

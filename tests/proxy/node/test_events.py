@@ -6,13 +6,13 @@ from collections import Counter
 from dataclasses import replace
 
 from duckraft.proxy.node.events import Events
-from duckraft.proxy.node.reports import Heard, Report
+from duckraft.proxy.node.reports import ReceivedReport, Report
 
 from .played import report
 
 
-def heard(*reports: Report) -> dict[int, Heard]:
-    return {number: Heard(one, 0.0) for number, one in enumerate(reports, 1)}
+def heard(*reports: Report) -> dict[int, ReceivedReport]:
+    return {number: ReceivedReport(one, 0.0) for number, one in enumerate(reports, 1)}
 
 
 def test_each_change_is_noted_once() -> None:

@@ -11,7 +11,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import OperationalError
-from duckraft.engine.gateway.results.shuffle_output import OfferedRows
+from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput
 from duckraft.engine.gateway.services.groups import Offer
 from duckraft.proxy.node.exchange import Exchange
 from duckraft.proxy.node.links import requests
@@ -25,7 +25,7 @@ def test_a_connection_is_reused_unless_it_was_closed_or_has_unread_rows(tmp_path
         closing(Exchange(there)) as giver,
         patch.object(requests, "respond", wraps=requests.respond) as accepted,
     ):
-        batch, rows = pa.record_batch({"n": [0, 1]}), OfferedRows(tmp_path)
+        batch, rows = pa.record_batch({"n": [0, 1]}), ShuffleOutput(tmp_path)
         rows.fill(batch.schema, [(part, batch.slice(part, 1)) for part in (0, 1)])
         giver.offer("rows", rows)
         offers = [Offer(here.states()[0].address, "rows")]

@@ -34,7 +34,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
             return health.state(status, is_full=False)[1]
 
         with monkeypatch.context() as broken:
-            broken.setattr(database.gateway, "asking", failing)
+            broken.setattr(database.gateway, "internal_connection", failing)
             assert "the database returns errors: the database has been invalidated" in look()
         assert not any("errors" in ailment for ailment in look())
 
@@ -42,7 +42,7 @@ def test_a_database_that_answers_with_errors_is_not_well(monkeypatch: pytest.Mon
 def test_a_node_whose_disk_hangs_is_not_well(monkeypatch: pytest.MonkeyPatch) -> None:
     goes_on = threading.Event()
     monkeypatch.setattr("duckraft.proxy.node.health.SLOW_S", 0.01)
-    monkeypatch.setattr("duckraft.proxy.node.health.ailments_of_machine", lambda _: goes_on.wait(30) and [])
+    monkeypatch.setattr("duckraft.proxy.node.health.host_health_problems", lambda _: goes_on.wait(30) and [])
     status: Any = SimpleNamespace(failure=None)
     with Database.open(shards=1) as database:
         health = Health(database.gateway)
@@ -56,7 +56,7 @@ def test_the_database_is_asked_nothing_any_more_once_that_is_over(monkeypatch: p
     """It could not be closed otherwise."""
     monkeypatch.setattr("duckraft.proxy.node.health.SLOW_S", 60.0)
     with Database.open(shards=1) as database:
-        asking, asked = database.gateway.asking, []
+        asking, asked = database.gateway.internal_connection, []
 
         @contextmanager
         def asking_slowly(**how: bool) -> Iterator[duck.Connection]:
@@ -65,7 +65,7 @@ def test_the_database_is_asked_nothing_any_more_once_that_is_over(monkeypatch: p
                 yield connection
             asked.append(connection)
 
-        monkeypatch.setattr(database.gateway, "asking", asking_slowly)
+        monkeypatch.setattr(database.gateway, "internal_connection", asking_slowly)
         health = Health(database.gateway)
         health.look()
         health.close()

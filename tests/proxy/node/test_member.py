@@ -16,7 +16,7 @@ from duckraft.engine.consensus.raft.membership import Change, ChangeKind
 from duckraft.engine.consensus.raft.state import Settings
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.replication import journal, replica
-from duckraft.proxy.node.coordination import OwnCoordination
+from duckraft.proxy.node.coordination import RaftCoordination
 from duckraft.proxy.node.member import ClusterMember, set_files_aside
 from duckraft.proxy.node.options import MemberOptions
 from duckraft.proxy.node.ports import free_ports
@@ -36,7 +36,7 @@ def nodes(tmp_path: Path) -> Iterator[Nodes]:
 
 def voters(node: ClusterMember) -> set[int]:
     """Which nodes keep the coordination store, as a node knows."""
-    assert isinstance(node.coordination, OwnCoordination)
+    assert isinstance(node.coordination, RaftCoordination)
     return set(node.coordination.node.status().membership.voters)
 
 
@@ -213,7 +213,7 @@ def test_a_copy_of_the_database_that_was_not_whole_yet_is_no_older_one(
         raise KeyboardInterrupt
 
     with monkeypatch.context() as patched:
-        patched.setattr("duckraft.proxy.node.data.Data.catch_up", interrupt)
+        patched.setattr("duckraft.proxy.node.data_replica.Data.catch_up", interrupt)
         with pytest.raises(KeyboardInterrupt):
             nodes.start("n3")
     assert nodes.start("n3").data.journal.driver.status().membership.voters == {1, 2, 3}

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from duckraft.proxy.node.overview import Overview
-from duckraft.proxy.node.reports import Heard
+from duckraft.proxy.node.reports import ReceivedReport
 
 from .played import COMMITTED, Played, report
 
@@ -20,7 +20,7 @@ def overview(node: Played) -> Overview:
         reports=node.reports,
         state=node.state,
         detector=node.detector,
-        vacancy=node.vacancy,
+        vacancy=node.primary_monitor,
         coordinator=lambda: 2,
     )
     return Overview(node.replica, duties)
@@ -28,7 +28,7 @@ def overview(node: Played) -> Overview:
 
 def test_a_node_that_is_gone_keeps_what_does_not_change_with_that() -> None:
     node = Played()
-    node.heard[2] = Heard(report("n2"), time.monotonic() - 60)
+    node.heard[2] = ReceivedReport(report("n2"), time.monotonic() - 60)
     _, gone, drained = overview(node).nodes()
     assert (gone.is_present, gone.health, gone.version, gone.recovery) == (False, 0, "0.1.0", "manual")
     assert (drained.is_present, drained.health, drained.state) == (True, 100, "draining")
@@ -55,8 +55,8 @@ def test_replicas_are_compared_with_the_primary() -> None:
     node = Played()
     primary = replace(report("n1"), is_primary=True, behind_bytes={"2": 700})
     node.heard |= {
-        1: Heard(primary, time.monotonic()),
-        2: Heard(report("n2", COMMITTED - 7, is_full=True), time.monotonic()),
+        1: ReceivedReport(primary, time.monotonic()),
+        2: ReceivedReport(report("n2", COMMITTED - 7, is_full=True), time.monotonic()),
     }
     first, second, third = overview(node).replicas()
     assert (first.role, first.lag_bytes, first.lag_s, first.in_sync) == ("primary", 0, 0.0, True)

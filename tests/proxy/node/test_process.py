@@ -9,9 +9,9 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.address import Address
+from duckraft.proxy.lifecycle import Announce
 from duckraft.proxy.node import process
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
-from duckraft.proxy.serving import Announce
 
 OPTIONS = NodeOptions(MemberOptions("n1", Path("n1")))
 
@@ -38,7 +38,7 @@ def test_a_node_whose_disk_was_full_starts_again_where_it_was(monkeypatch: pytes
             full()
 
     monkeypatch.setattr(process, "_run", run)
-    monkeypatch.setattr(process, "_ROOM_S", 0.0)
+    monkeypatch.setattr(process, "_DISK_FULL_RETRY_S", 0.0)
     process.run_node(OPTIONS, lambda *_: None)
     assert lives == [(), ("127.0.0.1:7",), ("127.0.0.1:7",)]
 

@@ -11,11 +11,13 @@ from typing import Any
 
 import pytest
 
-from duckraft.proxy.node.reports import Heard, Report, Reports, primary_among
+from duckraft.proxy.node.reports import ReceivedReport, Report, Reports, primary_among
 
 
-def heard(*, is_primary: bool, term: int) -> Heard:
-    return Heard(Report("n", "0.1.0", is_primary, term, position=1, applied=1, health=100), heard_s=0.0)
+def heard(*, is_primary: bool, term: int) -> ReceivedReport:
+    return ReceivedReport(
+        Report("n", "0.1.0", is_primary, term, position=1, applied=1, health=100), heard_s=0.0
+    )
 
 
 @pytest.mark.parametrize(

@@ -25,13 +25,13 @@ from duckraft.proxy.client.session import RemoteSession
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines import sent_rows
 from duckraft.proxy.lines.connection import LinesConnection
-from duckraft.proxy.node.carried_time import Carrier, CarryingWire
+from duckraft.proxy.node.clock_propagation import ClockPropagator, ClockWire
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
 from duckraft.proxy.node.links.links import Links
 from duckraft.proxy.node.sessions import NodeSession, NodeSessions
 from duckraft.proxy.server import Address
 from tests.engine.replication.in_process import wait_for
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 pytestmark = pytest.mark.slow
 
@@ -294,8 +294,8 @@ def test_an_error_names_the_cluster_that_cannot_be_used(
 @pytest.mark.quick
 def test_the_time_goes_along_in_both_directions(serving_pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
     here, there = LogClock(lambda: 100), LogClock(lambda: 5)
-    monkeypatch.setattr("duckraft.proxy.node.sessions.CarryingWire", partial(CarryingWire, clock=here))
-    monkeypatch.setattr("duckraft.proxy.node.sessions.Carrier", partial(Carrier, there))
+    monkeypatch.setattr("duckraft.proxy.node.sessions.ClockWire", partial(ClockWire, clock=here))
+    monkeypatch.setattr("duckraft.proxy.node.sessions.ClockPropagator", partial(ClockPropagator, there))
     with serving_pair.here.open(2, Client(), 30) as session:
         here.next_us()
         assert (session.execute("SELECT 1").fetchall(), there.next_us()) == ([(1,)], 101)

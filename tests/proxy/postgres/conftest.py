@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from tests.engine.postgres.pg_catalog.support import ask as ask
 from tests.engine.postgres.pg_catalog.support import empty as empty
 from tests.engine.postgres.pg_catalog.support import shop as shop
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 
 @pytest.fixture

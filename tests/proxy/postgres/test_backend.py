@@ -12,7 +12,7 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.postgres import messages as m
 from tests.engine.two_nodes import Node, two_nodes
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 
 def test_a_query_is_answered_with_its_rows(client: Client) -> None:
@@ -288,9 +288,9 @@ def test_literals_are_told_to_repeat_and_nothing_else(client: Client) -> None:
         ("SELECT 1; SELECT 2", False),
         ("X", False),
     ):
-        client.backend.repeats = True
+        client.backend.is_cacheable = True
         client.say(m.Query(sql))
-        assert client.backend.repeats is repeats
+        assert client.backend.is_cacheable is repeats
 
 
 def test_a_statement_whose_columns_have_changed_since_it_was_prepared_says_so(client: Client) -> None:

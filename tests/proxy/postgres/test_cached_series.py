@@ -17,7 +17,7 @@ from duckraft.proxy.postgres.backend import Backend
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.postgres.reader import lone_execution
 from tests.engine.executor.support import until
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 from . import frames
 

@@ -21,17 +21,17 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.authentication import certificate_hash
+from duckraft.proxy.lifecycle import ClientOptions, reload
 from duckraft.proxy.limits import Limits
-from duckraft.proxy.log_ins import LogIns
+from duckraft.proxy.logins import Logins
 from duckraft.proxy.postgres.connection import PostgresConnection
 from duckraft.proxy.rate_limit import FREE_FAILURES_OF_USER
 from duckraft.proxy.server import Address
-from duckraft.proxy.serving import ClientOptions, reload
 from duckraft.proxy.tls import server_context
 from tests.engine.executor.support import cancelling
 from tests.proxy.certificates import make_certificate
 from tests.proxy.postgres.frames import password, startup
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 pytestmark = pytest.mark.slow
 
@@ -102,10 +102,10 @@ def test_who_fails_too_often_has_to_wait(database: Database) -> None:
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running:
-        running.server.log_ins = LogIns(database, now=lambda: 0.0)
+        running.server.log_ins = Logins(database, now=lambda: 0.0)
         told = [refusal(running, password="wrong") for _ in range(4)]
         assert "too many failed login attempts" in told[-1]
-        assert [one.refused for one in running.server.listenings] == [4]
+        assert [one.refused for one in running.server.listener_states] == [4]
     # Who knocks all the time does not push all else out of the audit log.
     assert [one["outcome"] for one in database.gateway.access.audit.entries()[1:]] == ["28P01"] * 3
 
@@ -115,7 +115,7 @@ def test_many_guesses_at_once_are_too_many_all_the_same(database: Database) -> N
     with database.session() as session:
         session.execute("CREATE USER bob PASSWORD 'secret'")
     with serving(database, PostgresConnection) as running, ExitStack() as stack:
-        running.server.log_ins = LogIns(database, now=lambda: 0.0)
+        running.server.log_ins = Logins(database, now=lambda: 0.0)
         guesses = []
         for _ in range(FREE_FAILURES_OF_USER + 5):
             client = stack.enter_context(socket.create_connection(("127.0.0.1", running.port), 30))
@@ -245,7 +245,7 @@ def test_where_no_more_clients_are_taken_statements_can_be_cancelled_still(datab
     limits = Limits(connections=1)
     with serving(database, PostgresConnection, limits=limits) as running, connect(running) as client:
         assert "too many clients already" in refusal(running, sslmode="prefer")
-        (listening,) = running.server.listenings
+        (listening,) = running.server.listener_states
         assert (listening.accepted, listening.refused) == (2, 1)
         with cancelling(client.cancel_safe), pytest.raises(psycopg.errors.QueryCanceled):
             client.execute(

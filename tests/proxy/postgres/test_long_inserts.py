@@ -10,7 +10,7 @@ from duckraft.engine.parser import value_rows
 from duckraft.engine.postgres import preparation
 from duckraft.engine.postgres.long_inserts import LongInsert
 from duckraft.proxy.postgres import backend, messages
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 _ROWS = ", ".join(f"({number}, 'name {number}')" for number in range(10, 1_000))
 

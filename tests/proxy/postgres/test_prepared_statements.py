@@ -15,7 +15,7 @@ from duckraft.engine.tasks import complete
 from duckraft.proxy.postgres import messages as m
 from tests.engine.executor.support import until
 from tests.proxy.postgres import frames
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 pytestmark = pytest.mark.sql("embedded", "distributed")
 

@@ -11,7 +11,7 @@ from hypothesis import strategies as some
 
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.postgres import messages as m
-from duckraft.proxy.postgres.reader import MAX_LOGIN_BYTES, Reader, sasl_initial_response, with_data_joined
+from duckraft.proxy.postgres.reader import MAX_LOGIN_BYTES, Reader, merge_copy_data, sasl_initial_response
 from tests.proxy.postgres import frames
 
 EVERYTHING = b"".join(
@@ -106,7 +106,7 @@ def test_bytes_that_come_one_by_one_give_the_same_messages() -> None:
 
 def test_data_of_a_copy_that_comes_in_a_row_is_joined() -> None:
     one, two, end = m.CopyData(b"1\t"), m.CopyData(b"2\n"), m.CopyDone()
-    assert with_data_joined([one, two, end, m.Sync(), two]) == [m.CopyData(b"1\t2\n"), end, m.Sync(), two]
+    assert merge_copy_data([one, two, end, m.Sync(), two]) == [m.CopyData(b"1\t2\n"), end, m.Sync(), two]
 
 
 @given(data=some.binary(max_size=200), has_started=some.booleans())

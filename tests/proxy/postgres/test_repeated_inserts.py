@@ -7,7 +7,7 @@ from collections.abc import Iterable
 import pytest
 
 from duckraft.proxy.postgres import messages as m
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 _INSERT = "INSERT INTO u (id, n) VALUES ($1::BIGINT, $2::VARCHAR)"
 _DONE = "2 n C(INSERT 0 1)"

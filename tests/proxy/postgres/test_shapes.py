@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.postgres.dialect.additions import translated
 from duckraft.proxy.postgres import messages as m
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 
 @pytest.mark.slow

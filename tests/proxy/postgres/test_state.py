@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.proxy.postgres import messages as m
-from tests.proxy.postgres.messaging import Client
+from tests.proxy.postgres.wire_client import Client
 
 
 @pytest.mark.slow

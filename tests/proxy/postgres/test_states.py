@@ -12,7 +12,7 @@ from hypothesis import strategies as some
 
 from duckraft.engine.errors import DataError, Error, OperationalError
 from duckraft.proxy.postgres import messages as m
-from duckraft.proxy.postgres.states import ACCEPTED, SKIPPED, Cause, Conversation, Event, State
+from duckraft.proxy.postgres.states import ACCEPTED, SKIPPED, Cause, Event, ProtocolStateMachine, State
 from tests.proxy.postgres import frames
 from tests.test_docs import REWRITE
 
@@ -48,16 +48,16 @@ PARSE, BIND, EXECUTE, SYNC, QUERY = (
 COPY_DATA = m.CopyData(b"1\n")
 
 
-def logged_in() -> Conversation:
+def logged_in() -> ProtocolStateMachine:
     """A conversation that waits for statements."""
-    conversation = Conversation()
+    conversation = ProtocolStateMachine()
     (message,) = conversation.receive(frames.startup())
     assert conversation.take(message)
     conversation.started()
     return conversation
 
 
-def taken(conversation: Conversation, *messages: m.Message) -> list[bool]:
+def taken(conversation: ProtocolStateMachine, *messages: m.Message) -> list[bool]:
     return [conversation.take(message) for message in messages]
 
 
@@ -168,7 +168,7 @@ def test_copy_in_a_series_fails_up_to_the_sync_behind_it() -> None:
     ],
 )
 def test_what_may_not_come_ends_the_connection(state: State, message: m.Message) -> None:
-    conversation = Conversation()
+    conversation = ProtocolStateMachine()
     conversation.state = state
     with pytest.raises(OperationalError, match=state.value) as caught:
         conversation.take(message)
@@ -179,7 +179,7 @@ def test_what_may_not_come_ends_the_connection(state: State, message: m.Message)
 @pytest.mark.slow
 @given(course=some.lists(some.sampled_from([*ONE_OF_EACH, *Event]), max_size=40))
 def test_any_course_of_messages_and_events_stays_in_the_table(course: list[m.Message | Event]) -> None:
-    conversation = Conversation()
+    conversation = ProtocolStateMachine()
     for step in course:
         before = conversation.state
         if isinstance(step, Event):
@@ -216,7 +216,7 @@ def test_every_state_but_the_last_can_be_left() -> None:
 def test_a_version_and_options_are_agreed_on(
     minor: int, options: dict[str, str], answer: bytes, key_bytes: int
 ) -> None:
-    conversation = Conversation()
+    conversation = ProtocolStateMachine()
     assert conversation.negotiate(m.StartupMessage(3, minor, {"user": "ada", **options})) == answer
     assert conversation.cancel_key_bytes == key_bytes
 
@@ -224,7 +224,7 @@ def test_a_version_and_options_are_agreed_on(
 def test_longer_messages_may_come_after_the_log_in() -> None:
     long_query = frames.query("x" * 100_000)
     assert logged_in().receive(long_query) == [m.Query("x" * 100_000)]
-    conversation = Conversation()
+    conversation = ProtocolStateMachine()
     conversation.receive(frames.startup())
     (bad,) = conversation.receive(long_query)
     assert isinstance(bad, m.Malformed)

@@ -10,7 +10,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.session import Session
 from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import Client
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 
 @pytest.fixture

@@ -6,7 +6,7 @@ import psycopg
 
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 _STATEMENTS = [
     "CREATE TYPE mood AS ENUM ('sad', 'it''s ok')",

@@ -14,7 +14,7 @@ from duckraft.proxy.limits import Limits
 from duckraft.proxy.quack import attachment, wire
 from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import ASKS_TABLES, ENDLESS, PATIENCE_S, Client, RefusedError, sent, until
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 pytestmark = pytest.mark.slow
 
@@ -135,7 +135,7 @@ def test_sessions_take_places_and_are_counted(session: Session) -> None:
 
 @pytest.mark.quick
 def test_a_silent_client_of_version_1_makes_way(session: Session, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(attachment, "_LOSES_PLACE_S", 0.0)
+    monkeypatch.setattr(attachment, "_EVICTABLE_AFTER_S", 0.0)
     with serving(session.database, QuackConnection, limits=Limits(connections=1)) as running:
         silent = Client(running.port, version=1)
         assert silent.own("SELECT current_setting('idle_in_transaction_session_timeout')") == [("10min",)]

@@ -26,7 +26,7 @@ async def _settle() -> None:
 def test_few_are_made_ahead_and_none_while_too_much_is_not_acknowledged(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(module, "KEPT_BYTES", 5 * len(CHUNKS[0].data))
+    monkeypatch.setattr(module, "UNACKNOWLEDGED_BYTES_MAX", 5 * len(CHUNKS[0].data))
 
     async def run() -> None:
         batches = Batches()

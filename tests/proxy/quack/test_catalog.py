@@ -10,7 +10,7 @@ from duckraft.engine.session import Session
 from duckraft.proxy.quack.connection import QuackConnection
 from tests.proxy.quack.client import ASKS_SCHEMAS, ASKS_TABLES, Client, RefusedError
 from tests.proxy.quack.kinds_of_tables import TABLES, make_tables
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.slow
 

@@ -18,7 +18,7 @@ from duckraft.proxy.quack.connection import QuackConnection
 from duckraft.proxy.tls import server_context
 from tests.proxy.certificates import make_certificate
 from tests.proxy.quack.client import PATIENCE_S, Client, RefusedError, post, until
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 
 def _http(port: int) -> closing[http.client.HTTPConnection]:

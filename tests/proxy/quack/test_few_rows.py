@@ -8,7 +8,7 @@ from duckraft.engine.session import Session
 from duckraft.proxy.quack import wire
 from duckraft.proxy.quack.few_rows import values_of
 from tests.proxy.quack.client import ASKS_TABLES, Client
-from tests.proxy.serving import Serving
+from tests.proxy.server_thread import Serving
 
 PLAIN = {
     "k": "18446744073709551615::UBIGINT",

@@ -6,7 +6,7 @@ import duckdb
 import pytest
 
 from duckraft.engine.errors import ProgrammingError
-from duckraft.proxy.quack.statements import Scan, in_own_words, parse_scan
+from duckraft.proxy.quack.statements import Scan, parse_scan, to_duckraft_syntax
 from tests.proxy.quack.client import Client
 
 
@@ -44,7 +44,7 @@ from tests.proxy.quack.client import Client
 )
 def test_what_passes_the_parser_of_a_client_is_put_into_own_words(sql: str, own: str) -> None:
     assert len(duckdb.extract_statements(sql)) == 1
-    assert in_own_words(sql).split() == own.split()
+    assert to_duckraft_syntax(sql).split() == own.split()
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,7 @@ def test_what_passes_the_parser_of_a_client_is_put_into_own_words(sql: str, own:
     ],
 )
 def test_other_statements_stay_as_they_are(sql: str) -> None:
-    assert in_own_words(sql) == sql
+    assert to_duckraft_syntax(sql) == sql
 
 
 @pytest.mark.parametrize(
@@ -77,7 +77,7 @@ def test_other_statements_stay_as_they_are(sql: str) -> None:
 )
 def test_what_is_wrong_with_them_is_told(sql: str, sqlstate: str) -> None:
     with pytest.raises(ProgrammingError) as raised:
-        in_own_words(sql)
+        to_duckraft_syntax(sql)
     assert raised.value.sqlstate == sqlstate
     assert raised.value.hint
 

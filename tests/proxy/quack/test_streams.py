@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from duckraft.engine.executor.remote.failover_wait import refusal
+from duckraft.engine.executor.remote.failover_wait import no_primary_error
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.session import Session
 from duckraft.proxy.quack import streams, wire
@@ -60,7 +60,7 @@ def test_rows_are_inserted_once_more_if_their_primary_was_lost(
     client: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     client.own(ASKS_TABLES)
-    execute, refusals = Session.execute, [refusal("the primary was lost")]
+    execute, refusals = Session.execute, [no_primary_error("the primary was lost")]
 
     def losing(self: Session, sql: str, parameters: Any = None, rows: Any = None, **more: Any) -> Result:
         if rows is not None and refusals:

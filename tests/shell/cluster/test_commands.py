@@ -59,7 +59,7 @@ def run(folder: Path, capsys: Capture) -> Run:
     def run(*arguments: str) -> str:
         code = cli.run(["cluster", *arguments])
         printed = capsys.readouterr()
-        assert (code, printed.err) == (exit_codes.FINE, "")
+        assert (code, printed.err) == (exit_codes.SUCCESS, "")
         return printed.out
 
     return run
@@ -152,7 +152,7 @@ def test_up_takes_the_directory_as_an_argument_too(tmp_path: Path, capsys: Captu
 @pytest.mark.slow
 def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, folder: Path) -> None:
     """Also where users must log in, and with a file in the current directory that has the name of a module."""
-    assert cli.run(["source", "-qc", "CREATE USER ada PASSWORD 'sesame' SUPERUSER"]) == exit_codes.FINE
+    assert cli.run(["source", "-qc", "CREATE USER ada PASSWORD 'sesame' SUPERUSER"]) == exit_codes.SUCCESS
     Path("uvloop.py").write_text("raise SystemExit('imported from the current directory')")
     said = run("up", "--nodes", "2", "--replicas", "1", "--from", "source")
     assert "distributed across g1 (n1), g2 (n2)\n" in said
@@ -186,7 +186,7 @@ def test_nodes_form_groups_where_there_are_more_of_them_than_replicas(run: Run, 
 
 @pytest.mark.slow
 def test_a_cluster_begins_with_a_copy_of_a_database(run: Run, folder: Path, capsys: Capture) -> None:
-    assert cli.run(["my shop", "-qc", "CREATE TABLE t AS FROM range(10)"]) == exit_codes.FINE
+    assert cli.run(["my shop", "-qc", "CREATE TABLE t AS FROM range(10)"]) == exit_codes.SUCCESS
     for arguments, told in (
         (["cluster", "up", "my shop"], "--from"),
         (["start", "--name", "n1", "--data", "my shop"], "--from"),

@@ -14,7 +14,7 @@ from duckraft.shell.cluster.local import (
     find_node,
     find_nodes,
     make_nodes,
-    wait_until_they_serve,
+    wait_until_ready,
 )
 from duckraft.shell.cluster.processes import ProcessState
 
@@ -88,7 +88,7 @@ def test_a_node_that_stops_before_it_serves_is_told_with_the_end_of_its_log(tmp_
     assert (node.state, node.process) == (ProcessState.STOPPED, None)
     node.log_path.write_text("first\n" * 9 + "last\n")
     with pytest.raises(OperationalError, match="node n1 has stopped") as caught:
-        wait_until_they_serve([node], 10)
+        wait_until_ready([node], 10)
     assert (caught.value.detail or "").endswith("first\nlast")
 
 

@@ -8,7 +8,7 @@ import warnings
 
 import pytest
 
-from duckraft.shell.cluster.log_lines import LogLines, Sentences, log_to_standard_error
+from duckraft.shell.cluster.log_lines import KeyValueFormatter, PlainFormatter, log_to_standard_error
 
 
 def record(message: str, *args: object, **extra: object) -> logging.LogRecord:
@@ -20,7 +20,7 @@ def record(message: str, *args: object, **extra: object) -> logging.LogRecord:
 def test_a_line_has_time_level_node_logger_event_and_what_the_call_adds() -> None:
     one = record("joined %s", "n2", peer=3, zone="rack 7")
     one.created, one.msecs = 1_797_606_133.482, 482.0
-    assert LogLines("n1").format(one) == (
+    assert KeyValueFormatter("n1").format(one) == (
         'time=2026-12-18T15:02:13.482Z level=info node=n1 logger=duckraft.x event="joined n2" peer=3 zone="rack 7"'
     )
 
@@ -29,7 +29,7 @@ def test_a_line_has_time_level_node_logger_event_and_what_the_call_adds() -> Non
     "text", ["", "two\nlines", 'a "quote"', "a=b", "\x1b[31m", "a\x85b\u2028c", "\x9b2J\u202e"]
 )
 def test_whatever_is_told_stays_one_value_of_one_line(text: str) -> None:
-    line = LogLines("n1").format(record("%s", text))
+    line = KeyValueFormatter("n1").format(record("%s", text))
     assert len(line.splitlines()) == 1
     assert line.isprintable()
     assert line.partition(" event=")[2].startswith('"')
@@ -41,14 +41,14 @@ def test_a_traceback_is_a_value_like_others() -> None:
     except ValueError as error:
         one = record("failed")
         one.exc_info = (ValueError, error, error.__traceback__)
-    line = LogLines("n1").format(one)
+    line = KeyValueFormatter("n1").format(one)
     assert " event=failed traceback=" in line
     assert "ValueError: what" in line
     assert len(line.splitlines()) == 1
 
 
 def test_a_sentence_is_one_line_of_which_the_text_can_be_told() -> None:
-    line = Sentences().format(record("1000 ms: %s", "SELECT '\\n'\r\nFROM t\x1b[2J\x9b\u2028"))
+    line = PlainFormatter().format(record("1000 ms: %s", "SELECT '\\n'\r\nFROM t\x1b[2J\x9b\u2028"))
     assert line.endswith(r" INFO duckraft.x: 1000 ms: SELECT '\\n'\r\nFROM t\x1b[2J\x9b\u2028")
     assert line.isprintable()
 
@@ -63,7 +63,7 @@ def test_warnings_and_threads_that_fail_are_told_in_lines_too(
     handlers, level = logging.root.handlers[:], logging.root.level
     try:
         with warnings.catch_warnings():
-            log_to_standard_error(Sentences())
+            log_to_standard_error(PlainFormatter())
             warnings.simplefilter("always")
             warnings.warn("old\nways", stacklevel=1)
             thread = threading.Thread(target=fail, name="worker")

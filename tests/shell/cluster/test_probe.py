@@ -13,7 +13,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.shell.cluster.probe import ask
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 
 def test_it_has_the_rows_or_the_error() -> None:

@@ -52,7 +52,7 @@ def test_a_node_founds_a_cluster_stops_in_order_and_comes_back_with_its_data(tmp
         ask(address, "INSERT INTO t VALUES (1)")
         process.send_signal(signal.SIGTERM)
         errors = process.communicate(timeout=60)[1]
-        assert process.returncode == exit_codes.FINE
+        assert process.returncode == exit_codes.SUCCESS
         assert "Traceback" not in errors
         assert all(re.match(r"time=\S+Z level=\w+ node=n1 ", line) for line in errors.splitlines())
     with node(*options) as process:

@@ -9,7 +9,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.shell.commands.registry import run_command
 from duckraft.shell.formats import FORMATS, Screen, Style
-from duckraft.shell.formats.reading import batches
+from duckraft.shell.formats.batch_reader import batches
 from duckraft.shell.interpreter import Interpreter
 from duckraft.shell.output import Output
 from duckraft.shell.settings import Settings

@@ -11,7 +11,7 @@ import pytest
 from duckraft.shell import exit_codes
 from duckraft.shell.exceptions import StopScript
 from duckraft.shell.interpreter import Interpreter
-from duckraft.shell.running import orderly_termination
+from duckraft.shell.runtime import orderly_termination
 
 Capture = pytest.CaptureFixture[str]
 

@@ -10,7 +10,7 @@ from duckraft.engine.types import Column, Row
 from duckraft.shell.formats import FORMATS, Style
 from duckraft.shell.formats.arrow_batch import ArrowBatch, printer
 from duckraft.shell.formats.batch import Batch
-from duckraft.shell.formats.reading import batch_of_values
+from duckraft.shell.formats.batch_reader import batch_of_values
 
 KINDS = ("values", "arrow")
 

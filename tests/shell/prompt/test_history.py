@@ -48,7 +48,7 @@ def test_secrets_and_repetitions_are_left_out(tmp_path: Path) -> None:
 
 def test_a_file_that_has_grown_long_keeps_its_end(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history, "READ_BYTES", 1000)
-    monkeypatch.setattr(history, "_KEPT_BYTES", 4000)
+    monkeypatch.setattr(history, "_FILE_BYTES_MAX", 4000)
     path = tmp_path / "history"
     first = SharedHistory(path)
     for number in range(200):

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.proxy.limits import Limits
 from duckraft.proxy.lines.connection import LinesConnection
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 from tests.shell.terminal import CTRL_C, CTRL_D, ENTER, TAB, Terminal
 
 LEFT = "\x1b[D"

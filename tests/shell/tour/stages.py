@@ -24,7 +24,7 @@ class OneDatabase:
     def session(self, who: str = "") -> Session:
         return self._sessions.setdefault(who, self._database.session())
 
-    def dismiss(self) -> None:
+    def close_user_sessions(self) -> None:
         for who in [who for who in self._sessions if who]:
             self._sessions.pop(who).close()
 

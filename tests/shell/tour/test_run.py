@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from duckraft.shell import cli, exit_codes
-from duckraft.shell.tour import run, stage
+from duckraft.shell.tour import run, tour_cluster
 from duckraft.shell.tour.chapters import Chapter, ClusterCommand, Stop
 from duckraft.shell.tour.flights import FlightsMissingError
 from tests.shell.support import run_process
@@ -23,7 +23,7 @@ SMALL = (
 
 @pytest.fixture
 def small_tour(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stage, "Stage", OneDatabase)
+    monkeypatch.setattr(tour_cluster, "TourCluster", OneDatabase)
     monkeypatch.setattr(run, "find_flights", lambda scratch: None)
     monkeypatch.setattr(run, "chapters", lambda files, shards: SMALL)
     monkeypatch.setattr(run, "preparation", lambda files, shards: ("CREATE TABLE t AS SELECT 42 AS a",))
@@ -58,7 +58,7 @@ def test_a_chapter_gets_what_it_needs_of_those_that_are_left_out(
     shown: tuple[int, ...],
     silent: tuple[str, ...],
 ) -> None:
-    assert cli.run(["tour", *(f"--chapter={number}" for number in chosen)]) == exit_codes.FINE
+    assert cli.run(["tour", *(f"--chapter={number}" for number in chosen)]) == exit_codes.SUCCESS
     out = capsys.readouterr().out
     assert [number for number in (1, 2, 3) if f"\n{number}. " in out] == list(shown)
     assert [word for word in ("starting", "loading") if f"({word} " in out] == list(silent)

@@ -12,7 +12,7 @@ Given = TypeVar("Given")
 Found = TypeVar("Found")
 
 
-def at_once(run: Callable[[Given], Found], given: Sequence[Given]) -> list[Found]:
+def run_in_parallel(run: Callable[[Given], Found], given: Sequence[Given]) -> list[Found]:
     """Call `run` on all items in parallel and return the results. The first error is raised once all calls end."""
     found: dict[int, Found] = {}
     errors: list[BaseException] = []

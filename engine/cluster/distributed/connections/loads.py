@@ -17,7 +17,7 @@ from ....executor.remote.session import primary_changed
 from ....node_requests import Execute
 from ....storage.rows import parts, without_views
 from ....tasks import complete_all
-from .fan_out import at_once
+from .fan_out import run_in_parallel
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -57,7 +57,7 @@ def load(
             sessions.begin_load(group, request)
         for part in rest:
             _send(receivers, part)
-        return at_once(sessions.end_load, groups)[0]
+        return run_in_parallel(sessions.end_load, groups)[0]
 
 
 @contextmanager

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from ....gateway.results.result import Result
 
 
-def transact_at_home(context: Context, sql: str) -> Result:
+def transact_in_metadata_group(context: Context, sql: str) -> Result:
     """Run a transaction control statement in the metadata group only. Raises errors.Error."""
     cluster = context.gateway.cluster
     if cluster is None:
@@ -38,12 +38,12 @@ def is_bound_at_primary(context: Context) -> bool:
     )
 
 
-def takes_part(context: Context) -> bool:
+def is_participant(context: Context) -> bool:
     """Return whether the transaction has writes or locks in the metadata group that must last until its outcome."""
     transactions = context.connections.transactions
     transaction = transactions.explicit
     return transaction is not None and (
-        is_bound_at_primary(context) or transactions.shared.binds(transaction)
+        is_bound_at_primary(context) or transactions.shared.is_tied_to_node(transaction)
     )
 
 

@@ -21,7 +21,7 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from ....errors import Error
-from ....executor.remote.group_sessions import GroupSessions, is_loss
+from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....node_requests import Begin, Execute, Hint
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
@@ -71,7 +71,7 @@ class OwnZone:
         return [node for node in nodes if node in self._nodes] or nodes
 
 
-def in_turn(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
+def choose_round_robin(context: Context, sessions: GroupSessions, groups: Collection[str]) -> dict[str, str]:
     """Choose each group's node for a large query by round robin, omitting groups where it is the primary."""
     chosen, cluster = {}, context.gateway.cluster
     for group in groups:
@@ -94,7 +94,7 @@ def nearest(context: Context, sessions: GroupSessions, group: str) -> str | None
     return near[zlib.crc32(session.encode()) % len(near)] if near else None
 
 
-def read_alone(
+def read_from_replica(
     context: Context, sessions: GroupSessions, group: str, read: Callable[[GroupSessions], Found]
 ) -> Found | None:
     """Run `read` on a possibly stale replica. Return None if the primary must read instead. Raises errors.Error."""
@@ -103,31 +103,32 @@ def read_alone(
         return None
     if level is not Consistency.WEAK and sessions.used_last.get(group, node) != node:
         level = Consistency.STRONG  # One strong read covers all that the session has seen elsewhere.
-    there = _at(context, sessions, node, level)
+    node_sessions = _sessions_on_node(context, sessions, node, level)
     try:
-        found = read(there)
+        found = read(node_sessions)
     except Error as error:
         if not _cannot_read(error):
             raise
-        there.roll_back([group])
+        node_sessions.roll_back([group])
         return None
     if level is not Consistency.WEAK:
         sessions.used_last[group] = node
     return found
 
 
-def begin_at(sessions: GroupSessions, group: str, there: GroupSessions) -> GroupSessions:
-    """Take a snapshot of a group in `there`, and redirect the reads of `sessions` to it. Raises errors.Error."""
+def begin_at(sessions: GroupSessions, group: str, node_sessions: GroupSessions) -> GroupSessions:
+    """Take a snapshot of a group in `node_sessions`, and redirect the reads of `sessions` to it. Raises
+    errors.Error."""
     begin = Begin(Isolation.REPEATABLE_READ.value)
-    complete(there.submit(group, Execute("HOLD SNAPSHOT", hints=Hint.PLANNED), begin=begin))
-    sessions.read_by[group] = there
-    return there
+    complete(node_sessions.submit(group, Execute("HOLD SNAPSHOT", hints=Hint.PLANNED), begin=begin))
+    sessions.read_by[group] = node_sessions
+    return node_sessions
 
 
 def catch_up(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
     """Wait until a node has caught up with the group's primary, and return whether it could. Raises errors.Error."""
-    there = _at(context, sessions, node, Consistency.STRONG)
-    return _tried(sessions, group, there, lambda: there.execute(group, _WAITS).close())
+    node_sessions = _sessions_on_node(context, sessions, node, Consistency.STRONG)
+    return _try_replica(sessions, group, node_sessions, lambda: node_sessions.execute(group, _WAITS).close())
 
 
 def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> bool:
@@ -135,11 +136,13 @@ def follow(context: Context, sessions: GroupSessions, group: str, node: str) -> 
 
     Raises errors.Error.
     """
-    there = _at(context, sessions, node, Consistency.STRONG)
-    return _tried(sessions, group, there, partial(begin_at, sessions, group, there))
+    node_sessions = _sessions_on_node(context, sessions, node, Consistency.STRONG)
+    return _try_replica(sessions, group, node_sessions, partial(begin_at, sessions, group, node_sessions))
 
 
-def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Callable[[], object]) -> bool:
+def _try_replica(
+    sessions: GroupSessions, group: str, node_sessions: GroupSessions, ask: Callable[[], object]
+) -> bool:
     """Call `ask` and return whether the replica succeeded. If it did not, reads fall back to the primary."""
     try:
         ask()
@@ -147,19 +150,21 @@ def _tried(sessions: GroupSessions, group: str, there: GroupSessions, ask: Calla
         if not _cannot_read(error):
             raise
         sessions.read_by.pop(group, None)
-        there.roll_back([group])
+        node_sessions.roll_back([group])
         return False
     return True
 
 
 def _cannot_read(error: Error) -> bool:
     """Return whether an error means that a node is unreachable or lagging, possibly because its disk is full."""
-    return is_loss(error) or error.sqlstate == "53100"
+    return is_node_unavailable(error) or error.sqlstate == "53100"
 
 
-def _at(context: Context, sessions: GroupSessions, node: str, level: Consistency) -> GroupSessions:
-    there = sessions.at(node)
+def _sessions_on_node(
+    context: Context, sessions: GroupSessions, node: str, level: Consistency
+) -> GroupSessions:
+    node_sessions = sessions.at(node)
     staleness = f"{round(context.reads.max_staleness_s * 1000)}ms"
     for name, value in (("consistency", level.value), ("max_staleness", staleness)):
-        there.own_settings[name] = (f"SET {name} = {quote_string(value)}", None)
-    return there
+        node_sessions.own_settings[name] = (f"SET {name} = {quote_string(value)}", None)
+    return node_sessions

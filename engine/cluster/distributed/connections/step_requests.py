@@ -20,17 +20,17 @@ from ....executor.remote.group_sessions import GroupSessions
 from ....retry import Retry
 from ....tasks import BLOCKING, Task, complete, complete_all
 from ....transactions.distributed.steps import (
+    AbortIfUndecided,
     Answered,
-    Ask,
     Commit,
     End,
     IsDecided,
-    LetGo,
-    Note,
+    Parallel,
     Prepare,
-    Refuse,
+    RecordDecision,
+    ResumeCommits,
     RollBack,
-    Together,
+    StepRequest,
     Vote,
 )
 
@@ -45,8 +45,8 @@ _DECISION = "INSERT INTO group_decisions VALUES (?, ?, now())"
 _BUSY_S, _AGAIN_S = 5.0, 0.002
 
 
-def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
-    """Run `drive` in this thread, with a blocking `asking` function."""
+def drive_blocking(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
+    """Run `drive` in this thread, with a blocking `internal_connection` function."""
 
     def ask_here(wanted: Asked) -> Task[object]:
         yield BLOCKING
@@ -56,12 +56,13 @@ def carry_out(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], 
 
 
 def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[object]]) -> Task[Answered]:
-    """Run a protocol to its end, performing each step with `asking` (`ask` or a wrapper). Raises errors.Error."""
+    """Run a protocol to its end, performing each step with `internal_connection` (`perform_step` or a wrapper). Raises
+    errors.Error."""
     try:
         wanted = next(steps)
         while True:
             try:
-                if isinstance(wanted, Together):
+                if isinstance(wanted, Parallel):
                     yield BLOCKING
                     answer: object = complete_all([*map(asking, wanted.asks)])
                 else:
@@ -76,10 +77,10 @@ def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[obj
         return answered
 
 
-def ask(sessions: GroupSessions, wanted: Ask) -> Task[object]:
+def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
     """Perform any step but `Hold` in a group, and return the group's answer. Raises errors.Error."""
     match wanted:
-        case Note(group, name):
+        case RecordDecision(group, name):
             yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
         case Prepare(group, name):
             yield from sessions.end(group, node_requests.Prepare(name))
@@ -89,13 +90,13 @@ def ask(sessions: GroupSessions, wanted: Ask) -> Task[object]:
             return (yield from _end(sessions, group, node_requests.EndPrepared(name, commits)))
         case RollBack(group):
             yield from sessions.abort(group)
-        case LetGo(group):
+        case ResumeCommits(group):
             return bool((yield from sessions.value(group, node_requests.Validate())))
         case IsDecided(group, name):
             yield BLOCKING
-            with _beside(sessions, group) as free:
+            with _outside_transaction(sessions, group) as free:
                 return _is_decided(free, group, name) is True
-        case Refuse(group, name):
+        case AbortIfUndecided(group, name):
             yield BLOCKING
             return _refuse(sessions, group, name)
     return None
@@ -103,7 +104,7 @@ def ask(sessions: GroupSessions, wanted: Ask) -> Task[object]:
 
 def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared) -> Task[bool]:
     retry = Retry(_BUSY_S, _AGAIN_S)
-    with _beside(sessions, group) as free:
+    with _outside_transaction(sessions, group) as free:
         while True:
             try:
                 yield from free.submit(group, request)
@@ -153,7 +154,7 @@ def with_lock_timeout(sessions: GroupSessions) -> Iterator[GroupSessions]:
 
 
 @contextmanager
-def _beside(sessions: GroupSessions, group: str) -> Iterator[GroupSessions]:
+def _outside_transaction(sessions: GroupSessions, group: str) -> Iterator[GroupSessions]:
     """Yield sessions that have no open transaction in `group`, borrowing them if necessary."""
     if group not in sessions.begun:
         yield sessions

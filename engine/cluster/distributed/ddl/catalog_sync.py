@@ -7,12 +7,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from ....commands.ddl.alter import with_columns
-from ....commands.ddl.constraint_names import some_names
+from ....commands.ddl.catalog_foreign_keys import with_column_renamed, with_table_renamed
+from ....commands.ddl.constraint_names import stored_names
 from ....commands.ddl.declared_types import with_declared
-from ....commands.ddl.kept_keys import with_column_renamed, with_table_renamed
 from ....commands.ddl.sequences import with_owner_renamed
 from ....gateway.participants.requests import decoded, encoded
-from ....gateway.shards.aggregate_states import creating
+from ....gateway.shards.aggregate_states import create_statements
 from ....gateway.shards.definitions import constraints_of
 from ....node_requests import Call
 from ....parser.alter import parse_alter
@@ -24,7 +24,7 @@ from ....tasks import complete
 from ....types import Column, quote_identifier, quote_string
 
 if TYPE_CHECKING:
-    from ....catalog.model import GroupedTable, Table
+    from ....catalog.model import DistributedTable, Table
     from ....executor.remote.group_sessions import GroupSessions
     from ....gateway.gateway import Gateway
 
@@ -42,8 +42,10 @@ _MADE_BY = f"""
 """
 
 
-def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False) -> tuple[str, ...]:
-    """Fetch the DDL that recreates a table without rows, for `GroupedTable.made_by`. Raises errors.Error.
+def fetch_table_ddl(
+    sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False
+) -> tuple[str, ...]:
+    """Fetch the DDL that recreates a table without rows, for `DistributedTable.fetch_table_ddl`. Raises errors.Error.
 
     `is_new` skips the search for indexes and comments, which takes longer than creating the table.
     """
@@ -61,7 +63,7 @@ def made_by(sessions: GroupSessions, group: str, table: Table, *, is_new: bool =
             index = f"{quote_identifier(table.schema)}.{quote_identifier(name)}"
             text = f"COMMENT ON INDEX {index} IS {quote_string(text)}"
         if part == 1 and STATE in text and (nulls := _call(sessions, group, "typed_nulls", table)):
-            statements += creating(from_groups(str(text)), target, dict(nulls))
+            statements += create_statements(from_groups(str(text)), target, dict(nulls))
         else:
             statements.append(from_groups(str(text)))
     return tuple(statements)
@@ -72,7 +74,7 @@ def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
     return decoded(answer)[0]
 
 
-def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> GroupedTable:
+def refresh(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> DistributedTable:
     """Update a table in the catalog from its first group. Its pending change, if any, must be in all groups.
 
     The caller holds the write lock. Raises errors.Error.
@@ -88,7 +90,7 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
     table = with_columns(table, columns, tuple(primary_key), renamed)
     if (sort_key := parse_sort_change(sql)) is not None:
         table = replace(table, sort_key=sort_key)
-    after = replace(one, table=table, made_by=made_by(sessions, group, table), change=None)
+    after = replace(one, table=table, made_by=fetch_table_ddl(sessions, group, table), change=None)
     if after != one:
         catalog = gateway.catalog.without_grouped(one).with_grouped(after).with_table(table)
         if renamed is not None:
@@ -97,7 +99,7 @@ def refresh(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> Gro
             with_owner_renamed(with_table_renamed(catalog, one.table, table), one.table, table)
         )
     if table.key != one.table.key:
-        gateway.views.hide_over_groups(one)
+        gateway.views.drop_stub(one)
     if names or table.constraint_names:
         _name_constraints(gateway, gateway.catalog.table_of(table.key), names)
     return gateway.catalog.grouped[table.key]
@@ -111,6 +113,6 @@ def _name_constraints(gateway: Gateway, table: Table, named: Sequence[tuple[str,
     """
     by_text = {text: iter([name for name, same in named if same == text]) for _, text in named}
     constraints = constraints_of(gateway.instance, table)
-    names = some_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
+    names = stored_names(next(by_text.get(one.text, iter(())), "") for one in constraints)
     if names != table.constraint_names:
         gateway.views.publish(gateway.catalog.with_table(replace(table, constraint_names=names)))

@@ -13,29 +13,29 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....commands.ddl.definitions import changing_definitions
+from ....commands.ddl.definitions import locked_for_ddl
 from ....commands.ddl.foreign_keys import keys_to
 from ....commands.ddl.lock_scope import scope_of
 from ....commands.ddl.unique_keys import is_global, is_global_index
 from ....executor.remote.group_sessions import sessions_of
-from ....gateway.connections.reach import reached
+from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.connections.table_locks import DdlScope
 from ....gateway.participants.markers import TABLE_FENCE
 from ....parser.classify import StatementKind
 from ....parser.constraints import unique_keys_in
 from ....parser.statement import Statement
-from ..names.named_tables import find, named
-from .transactional_ddl import take_part, wait_in_groups
+from ..names.named_tables import distributed_tables_of, find
+from .transactional_ddl import enlist_groups, wait_in_groups
 
 if TYPE_CHECKING:
-    from ....catalog.model import GroupedTable, Table
+    from ....catalog.model import DistributedTable, Table
     from ....executor.context import Context
 
 # Each gives a group's catalog a new version. In groups of earlier releases, a new type also keeps all writers away.
 _CLOSE, _OPEN = f'CREATE TYPE "{TABLE_FENCE}" AS INTEGER', f'DROP TYPE "{TABLE_FENCE}"'
 
 
-def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
+def fenced_tables(context: Context, statement: Statement) -> list[DistributedTable]:
     """Return the distributed tables to which DDL may add a constraint or trigger, or whose keys it may change."""
     catalog, kind, text = context.gateway.catalog, statement.kind, statement.text
     if statement.object_kind == "TRIGGER":
@@ -44,7 +44,7 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
         return [one] if parts is not None and (one := find(context, parts[1])) is not None else []
     words = statement.keywords
     if kind in (StatementKind.CREATE_TABLE, StatementKind.ALTER) and "REFERENCES" in words:
-        mentioned = reached(text, catalog, (one.table for one in catalog.grouped.values()))
+        mentioned = reachable_tables(text, catalog, (one.table for one in catalog.grouped.values()))
         return [] if statement.is_temporary else [catalog.grouped[table.key] for table in mentioned]
     drops_index = kind is StatementKind.DROP and statement.object_kind == "INDEX"
     if not drops_index and kind not in (StatementKind.ALTER, StatementKind.CREATE_INDEX):
@@ -52,9 +52,9 @@ def fenced_tables(context: Context, statement: Statement) -> list[GroupedTable]:
     may_change = not words.isdisjoint({"DROP", "RENAME", "TYPE", "PRIMARY"})
     return [
         one
-        for one in named(context, statement)
+        for one in distributed_tables_of(context, statement)
         if _adds_unique(one.table, statement)
-        or (may_change and (one.table.kept_keys or keys_to(catalog, one.table)))
+        or (may_change and (one.table.enforced_keys or keys_to(catalog, one.table)))
     ]
 
 
@@ -68,7 +68,7 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
 
 
 @contextmanager
-def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable]) -> Iterator[None]:
+def fenced(context: Context, statement: Statement, tables: Sequence[DistributedTable]) -> Iterator[None]:
     """Fence `tables` (from `fenced_tables`) during DDL.
 
     If there are any, a transaction block must be open. Raises errors.Error.
@@ -79,7 +79,7 @@ def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable
         return
     keys = {one.table.key for one in tables}
 
-    def current() -> list[GroupedTable]:
+    def current() -> list[DistributedTable]:
         return [one for key, one in gateway.catalog.grouped.items() if key in keys]
 
     def find_scope() -> DdlScope:
@@ -88,7 +88,7 @@ def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable
 
     def lock_in_groups(_scope: DdlScope) -> list[str]:
         names = sorted({group for one in current() for group in one.groups})
-        take_part(context, names)
+        enlist_groups(context, names)
         wait_in_groups(context, names, DdlScope(keys))
         return names
 
@@ -97,7 +97,7 @@ def fenced(context: Context, statement: Statement, tables: Sequence[GroupedTable
     tables, groups = current(), lock_in_groups(scope)
     for group in groups:
         sessions.execute(group, _CLOSE).close()
-    with changing_definitions(context, Statement(_CLOSE)):
+    with locked_for_ddl(context, Statement(_CLOSE)):
         catalog = gateway.catalog
         for one in tables:
             catalog = catalog.with_table(one.table)

@@ -9,27 +9,27 @@ from typing import TYPE_CHECKING
 
 from ....commands.ddl.distributed_tables import uncovers_built_in
 from ....commands.ddl.sequences import dependents_of
-from ....commands.ddl.user_types import written_out
+from ....commands.ddl.user_types import inline_user_types
 from ....executor.layout_changes import MovedError
 from ....executor.remote.group_sessions import sessions_of
 from ....parser.classify import StatementKind
-from ..names.named_tables import named
+from ..names.named_tables import distributed_tables_of
 from . import schema_changes
 from .catalog_sync import refresh
 from .fence import fenced_tables
 from .macros import check_macro, macro_change, share_macros, tables_calling, update_macro
 from .tables import sweep
-from .transactional_ddl import defining_in
+from .transactional_ddl import ddl_in_groups
 
 if TYPE_CHECKING:
-    from ....catalog.model import GroupedTable, Table
+    from ....catalog.model import DistributedTable, Table
     from ....executor.context import Context
     from ....parser.statement import Statement
 
 _ALTERS = frozenset({StatementKind.ALTER, StatementKind.CREATE_INDEX, StatementKind.COMMENT})
 
 
-def affected_tables(context: Context, statement: Statement) -> list[GroupedTable]:
+def affected_tables(context: Context, statement: Statement) -> list[DistributedTable]:
     """Return the existing distributed tables that DDL other than CREATE TABLE may alter or drop."""
     gateway, catalog, kind = context.gateway, context.gateway.catalog, statement.object_kind
     name = statement.target or ("",)
@@ -40,8 +40,8 @@ def affected_tables(context: Context, statement: Statement) -> list[GroupedTable
     if _is_about_macro(statement):
         return tables_calling(catalog, name[-1])
     if statement.kind is not StatementKind.DROP:
-        return named(context, statement) if statement.kind in _ALTERS else []
-    found = named(context, statement) if kind in ("TABLE", "INDEX", "SCHEMA") else []
+        return distributed_tables_of(context, statement) if statement.kind in _ALTERS else []
+    found = distributed_tables_of(context, statement) if kind in ("TABLE", "INDEX", "SCHEMA") else []
     for sequence in catalog.sequences:
         if (kind, name[-1].lower()) in zip(("SCHEMA", "SEQUENCE"), sequence.key, strict=True):
             others = [one.table for one in catalog.grouped.values() if one not in found]
@@ -63,7 +63,7 @@ class DistributedDdl:
     """
 
     def __init__(
-        self, context: Context, statement: Statement, tables: Sequence[GroupedTable], *, is_fenced: bool
+        self, context: Context, statement: Statement, tables: Sequence[DistributedTable], *, is_fenced: bool
     ) -> None:
         self._context = context
         self._gateway = context.gateway
@@ -75,7 +75,7 @@ class DistributedDdl:
     @contextmanager
     def locked(self) -> Iterator[None]:
         context, statement = self._context, self._statement
-        with defining_in(context, statement, self._groups):
+        with ddl_in_groups(context, statement, self._groups):
             if statement.kind is StatementKind.DROP and statement.object_kind in (
                 "TABLE",
                 "SCHEMA",
@@ -95,10 +95,10 @@ class DistributedDdl:
     def alter(self, table: Table, sql: str) -> None:
         gateway = self._gateway
         schema_changes.alter(
-            gateway, self._sessions, gateway.catalog.grouped[table.key], written_out(gateway, sql)
+            gateway, self._sessions, gateway.catalog.grouped[table.key], inline_user_types(gateway, sql)
         )
 
-    def _current_tables(self) -> list[GroupedTable]:
+    def _current_tables(self) -> list[DistributedTable]:
         """Finish pending changes and return the affected tables.
 
         Raises MovedError if concurrent DDL has changed which groups or fences the statement needs.
@@ -111,7 +111,7 @@ class DistributedDdl:
         return tables
 
     @contextmanager
-    def _changing_macro(self, tables: Sequence[GroupedTable]) -> Iterator[None]:
+    def _changing_macro(self, tables: Sequence[DistributedTable]) -> Iterator[None]:
         gateway, sql = self._gateway, self._statement.text
         schema, name = gateway.schema_and_name(self._statement.target or ("",))
         if self._statement.kind is not StatementKind.DROP:

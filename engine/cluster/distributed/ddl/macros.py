@@ -12,16 +12,16 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ....access.native import native_names
-from ....catalog.model import Catalog, Definition, GroupedChange, GroupedTable
-from ....commands.ddl.user_types import written_out
+from ....catalog.model import Catalog, Definition, DistributedDdl, DistributedTable
+from ....commands.ddl.user_types import inline_user_types
 from ....errors import DataError, Error, IntegrityError, NotSupportedError, ProgrammingError
 from ....executor.remote.group_sessions import GroupSessions, groups_of, sessions_of
 from ....gateway.shards.stub_tables import index_names
 from ....parser.mentions import references_in
-from ....parser.references import Sort
+from ....parser.references import ReferenceKind
 from ....parser.target import find_target, name_of_target
 from ....types import quote_identifier
-from .catalog_sync import made_by, refresh
+from .catalog_sync import fetch_table_ddl, refresh
 
 if TYPE_CHECKING:
     from ....executor.context import Context
@@ -58,10 +58,10 @@ def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
             sessions.execute(group, macro_change(schema, name).sql).close()
 
 
-def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
+def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
     """Return the distributed tables that call the function `name`, directly or through macros."""
 
-    def calls_it(one: GroupedTable) -> bool:
+    def calls_it(one: DistributedTable) -> bool:
         names = _calls(*one.made_by)
         return name.lower() in names | _calls(*(macro.sql for macro in _macros(catalog, names)))
 
@@ -70,25 +70,25 @@ def tables_calling(catalog: Catalog, name: str) -> list[GroupedTable]:
 
 def check_macro(name: str, sql: str) -> None:
     """Raise NotSupportedError for a macro that groups cannot have."""
-    if any(one.sort in (Sort.SEQUENCE, Sort.RELATION) for one in references_in(sql).names):
+    if any(one.sort in (ReferenceKind.SEQUENCE, ReferenceKind.RELATION) for one in references_in(sql).names):
         raise NotSupportedError(
             f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
             hint="Call nextval directly in the column's DEFAULT.",
         )
 
 
-def macro_change(schema: str, name: str) -> GroupedChange:
+def macro_change(schema: str, name: str) -> DistributedDdl:
     """Return a pending change that replaces a macro with the catalog's, or drops it if the catalog has none."""
-    return GroupedChange(f"{_DROP} {quote_identifier(schema)}.{quote_identifier(name)}")
+    return DistributedDdl(f"{_DROP} {quote_identifier(schema)}.{quote_identifier(name)}")
 
 
-def is_macro_change(change: GroupedChange) -> bool:
+def is_macro_change(change: DistributedDdl) -> bool:
     """Return whether `change` was created by `macro_change`."""
     return change.sql.startswith(_DROP)
 
 
 def update_macro(
-    gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange
+    gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl
 ) -> Error | None:
     """Apply a `macro_change` in the groups of a table. This is idempotent. Raises errors.Error.
 
@@ -109,7 +109,7 @@ def update_macro(
                 if group in sessions.begun:
                     raise
                 failure = error
-    indexes = {group: index_names(made_by(sessions, group, one.table)) for group in groups}
+    indexes = {group: index_names(fetch_table_ddl(sessions, group, one.table)) for group in groups}
     for group, names in indexes.items():
         for index in names - set.intersection(*indexes.values()):
             sessions.execute(
@@ -122,7 +122,7 @@ def update_macro(
 def _create(gateway: Gateway, sessions: GroupSessions, group: str, macro: Definition) -> None:
     schema, (_, _, end) = quote_identifier(macro.schema), find_target(macro.sql) or ((), 0, 0)
     sql = f"CREATE OR REPLACE MACRO {schema}.{quote_identifier(macro.name)}{macro.sql[end:]}"
-    for text in (f"CREATE SCHEMA IF NOT EXISTS {schema}", written_out(gateway, sql)):
+    for text in (f"CREATE SCHEMA IF NOT EXISTS {schema}", inline_user_types(gateway, sql)):
         sessions.execute(group, text, is_harmless=True).close()
 
 
@@ -143,4 +143,4 @@ def _macros(catalog: Catalog, names: set[str]) -> list[Definition]:
 def _calls(*texts: str) -> set[str]:
     """Return the case-folded names of the functions that these statements call."""
     used = (one for text in texts for one in references_in(text).names)
-    return {one.name[-1].lower() for one in used if one.sort is Sort.FUNCTION}
+    return {one.name[-1].lower() for one in used if one.sort is ReferenceKind.FUNCTION}

@@ -5,7 +5,7 @@ is all groups if the cluster replicates a shard to only some of its nodes. Each 
 if it belongs to no group, one is created for it. A table with fewer shards than there are groups goes to the least
 loaded groups.
 
-`duckraft.proxy.node.groups.upkeep` creates groups in advance.
+`duckraft.proxy.node.groups.maintenance` creates groups in advance.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ from collections.abc import Iterable, Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
-from ....admin.clustered import cluster_of
+from ....admin.cluster_lookup import cluster_of
 from ....admin.replication import Replication
-from ....admin.system_tables.grouped import groups_of
+from ....admin.system_tables.distributed import groups_of
 from ....catalog.colocation import are_alike
 from ....consensus.coordination.cluster_settings import replicas_of
 from ....consensus.coordination.group_placement import new_groups
@@ -28,13 +28,13 @@ from ....gateway.services.groups import GroupState, tables_in
 from ....parser.clauses import CreateTable, ShardClause
 
 if TYPE_CHECKING:
-    from ....catalog.model import GroupedTable
+    from ....catalog.model import DistributedTable
     from ....gateway.gateway import Gateway
     from ....sharding import Strategy
 
 _REPLICAS = 3
 """Groups created on demand have this many replicas, unless the cluster configures a number."""
-_BURDEN = """
+_LOAD_SQL = """
     SELECT (SELECT coalesce(system.main.sum(bytes), 0)::DOUBLE FROM duckraft.shards),
         (SELECT coalesce(system.main.sum(total_ms), 0) FROM duckraft.statements_window WHERE "window" = 'minute')
 """
@@ -54,7 +54,7 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
             position=clause.position,
         )
     if clause.colocate_with is not None:
-        return _beside(context, clause, clause.colocate_with, is_placed=places > 0)
+        return _colocated_groups(context, clause, clause.colocate_with, is_placed=places > 0)
     if places:
         return named_groups(context, clause)
     groups, cluster = context.gateway.groups, context.gateway.cluster
@@ -65,7 +65,7 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
     names, shards = groups.names(), _shards(clause)
     if shards is None or shards >= len(names):
         return tuple(names)
-    chosen = least_burdened(context.gateway, names)[:shards]
+    chosen = least_loaded(context.gateway, names)[:shards]
     return tuple(name for name in names if name in chosen)  # A fixed order puts equal keys in the same group.
 
 
@@ -73,10 +73,12 @@ def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
     """Return the groups that an ON clause selects. Raises errors.Error."""
     if clause.on_all_nodes:
         return ()
-    return _known(context, clause) if clause.groups else _of_nodes(context, clause)
+    return _existing_groups(context, clause) if clause.groups else _of_nodes(context, clause)
 
 
-def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[GroupedTable]) -> tuple[str, ...]:
+def parts_in(
+    strategy: Strategy, groups: Sequence[str], others: Iterable[DistributedTable]
+) -> tuple[str, ...]:
     """Assign each part of a strategy to a group, like the first compatible table in `others`, or by round robin.
 
     `others` is empty if an ON clause has named the groups, because their order then determines the assignment.
@@ -87,7 +89,7 @@ def parts_in(strategy: Strategy, groups: Sequence[str], others: Iterable[Grouped
     return tuple(groups[part % len(groups)] for part in range(strategy.shard_count))
 
 
-def _beside(
+def _colocated_groups(
     context: Context, clause: ShardClause, name: tuple[str, ...], *, is_placed: bool
 ) -> tuple[str, ...]:
     """Return the groups of the table `name`. If `is_placed`, they must match the ON clause."""
@@ -105,15 +107,15 @@ def _beside(
     return theirs
 
 
-def least_burdened(gateway: Gateway, names: Sequence[str]) -> list[str]:
+def least_loaded(gateway: Gateway, names: Sequence[str]) -> list[str]:
     """Sort groups by their share of all bytes plus the last minute's work, then by their number of tables.
 
     Groups that do not answer come last.
     """
-    told = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _BURDEN, _ASK_S).items()}
-    all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in told.values()))
-    all_ms = max(_LITTLE_MS, sum(busy_ms for _, busy_ms in told.values()))
-    shares = {name: round(size / all_bytes + busy_ms / all_ms, 1) for name, (size, busy_ms) in told.items()}
+    loads = {name: rows[0] for name, rows in ask_groups(gateway.groups, names, _LOAD_SQL, _ASK_S).items()}
+    all_bytes = max(_LITTLE_BYTES, sum(size for size, _ in loads.values()))
+    all_ms = max(_LITTLE_MS, sum(busy_ms for _, busy_ms in loads.values()))
+    shares = {name: round(size / all_bytes + busy_ms / all_ms, 1) for name, (size, busy_ms) in loads.items()}
     return sorted(names, key=lambda name: (shares.get(name, inf), len(tables_in(gateway.catalog, name))))
 
 
@@ -126,7 +128,7 @@ def _shards(clause: ShardClause) -> int | None:
     return clause.shards
 
 
-def _known(context: Context, clause: ShardClause) -> tuple[str, ...]:
+def _existing_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
     """Return the groups named in a clause, spelled as they were created."""
     known = () if context.gateway.groups is None else context.gateway.groups.names()
     spelled = {name.lower(): name for name in known}

@@ -1,8 +1,8 @@
 """This module swaps in a distributed table that replaces another one.
 
-`tables.py` has created and filled the new table under a temporary name (`aside_name`). The replacement is decided when
-the catalog lists the new table instead of the old one, with a pending change. Each group then drops the old table and
-renames the new one, and statements wait until all groups have done so. After a crash, the swap is finished like any
+`tables.py` has created and filled the new table under a temporary name (`staging_name`). The replacement is decided
+when the catalog lists the new table instead of the old one, with a pending change. Each group then drops the old table
+and renames the new one, and statements wait until all groups have done so. After a crash, the swap is finished like any
 pending change (`schema_changes.py`).
 """
 
@@ -11,31 +11,31 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from ....catalog.model import GroupedChange, GroupedTable, Table
-from ....commands.ddl.distributed_tables import aside_name
+from ....catalog.model import DistributedDdl, DistributedTable, Table
+from ....commands.ddl.distributed_tables import staging_name
 from ....errors import Error, OperationalError
 from ....executor.remote.group_sessions import GroupSessions
 from ....types import quote_identifier
-from .catalog_sync import made_by, refresh
+from .catalog_sync import fetch_table_ddl, refresh
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
 
 
-def renaming(table: Table) -> GroupedChange:
+def renaming(table: Table) -> DistributedDdl:
     """Return the pending change that gives a replacement table its final name."""
-    aside = ".".join(map(quote_identifier, (table.schema, aside_name(table))))
-    return GroupedChange(f"ALTER TABLE {aside} RENAME TO {quote_identifier(table.name)}")
+    aside = ".".join(map(quote_identifier, (table.schema, staging_name(table))))
+    return DistributedDdl(f"ALTER TABLE {aside} RENAME TO {quote_identifier(table.name)}")
 
 
-def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: GroupedTable) -> None:
+def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> None:
     """Swap in the new table in the remaining groups. The caller holds the write lock. Raises errors.Error."""
     table = one.table
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     sessions.planned.forget()  # The statement may have read the table that it replaces.
     try:
         for group in sorted(set(one.groups)):
-            if made_by(sessions, group, replace(table, name=aside_name(table))):
+            if fetch_table_ddl(sessions, group, replace(table, name=staging_name(table))):
                 sessions.execute(group, f"DROP TABLE IF EXISTS {target}").close()
                 sessions.execute(group, renaming(table).sql).close()
         refresh(gateway, sessions, one)

@@ -1,6 +1,6 @@
 """Applies DDL in all groups of a distributed table or in none, although any node may fail at any time.
 
-1. Every group is reached, and the catalog has their definition of the table (`GroupedTable.made_by`).
+1. Every group is reached, and the catalog has their definition of the table (`DistributedTable.made_by`).
 2. The change is recorded in the catalog as pending. Statements on the table wait from here on.
 3. Each group runs the statement.
 4. The catalog gets the new definition, which ends the pending change.
@@ -17,7 +17,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from .... import crashpoints
-from ....catalog.model import GroupedChange, GroupedTable, Table
+from ....catalog.model import DistributedDdl, DistributedTable, Table
 from ....commands.ddl.alter import keeps_type
 from ....errors import Error, OperationalError, SerializationError
 from ....executor.context import Context
@@ -34,7 +34,7 @@ from ....parser.sequences import in_groups
 from ....parser.statement import Statement
 from ....retry import Retry
 from ....types import quote_identifier
-from .catalog_sync import made_by, refresh
+from .catalog_sync import fetch_table_ddl, refresh
 from .macros import is_macro_change, update_macro
 from .replacement import finish_replacement, renaming
 from .tables import sweep
@@ -51,9 +51,9 @@ _FAILOVER_S = 10.0
 _STEP_S = 0.02
 
 
-def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str) -> None:
+def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql: str) -> None:
     """Run steps 2 to 4 of a schema change. The caller holds the write lock. Raises errors.Error."""
-    pending = replace(one, change=GroupedChange(sql, _inverse(one.table, sql)))
+    pending = replace(one, change=DistributedDdl(sql, _inverse(one.table, sql)))
     record(gateway, [pending])
     crashpoints.reach("ddl-recorded")
     if gateway.catalog.uncommitted is not None:  # If one group refuses, ROLLBACK undoes the others.
@@ -64,7 +64,7 @@ def alter(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, sql: str
         raise refusal
 
 
-def record(gateway: Gateway, tables: Iterable[GroupedTable]) -> None:
+def record(gateway: Gateway, tables: Iterable[DistributedTable]) -> None:
     """Save the pending changes of these tables. No plan depends on them, so the catalog keeps its version."""
     grouped = {**gateway.catalog.grouped, **{one.table.key: one for one in tables}}
     gateway.catalogs.publish(replace(gateway.catalog, grouped=grouped))
@@ -92,7 +92,7 @@ def _inverse(table: Table, sql: str) -> str:
     return ""
 
 
-def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
+def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list[DistributedTable]:
     """Wait until `tables` have no pending changes and this node's views are current, and return their new versions.
 
     A schema change waits for the transactions that have written to its groups. These continue with the old schema if
@@ -107,19 +107,21 @@ def settled(context: Context, tables: list[GroupedTable]) -> list[GroupedTable]:
         tables = [gateway.catalog.grouped.get(one.table.key, one) for one in tables]
         if unsettled := _unsettled(gateway, tables, has_locks=has_locks):
             if retry.is_over:
-                raise _in_the_way(unsettled) if has_locks else _changing(unsettled)
+                raise _blocks_ddl_error(unsettled) if has_locks else _pending_change_error(unsettled)
             retry.pause()
     return tables
 
 
-def _unsettled(gateway: Gateway, tables: list[GroupedTable], *, has_locks: bool) -> GroupedTable | None:
-    def is_changing(one: GroupedTable) -> bool:
+def _unsettled(
+    gateway: Gateway, tables: list[DistributedTable], *, has_locks: bool
+) -> DistributedTable | None:
+    def is_changing(one: DistributedTable) -> bool:
         return one.change is not None and not (has_locks and _is_compatible(one.change))
 
     return next((one for one in tables if is_changing(one) or gateway.views.is_behind(one.table.key)), None)
 
 
-def _is_compatible(change: GroupedChange) -> bool:
+def _is_compatible(change: DistributedDdl) -> bool:
     """Return whether a change keeps the meaning of existing statements: it adds a column, or affects none."""
     statement = Statement(change.sql)
     if statement.kind is StatementKind.ALTER:
@@ -139,7 +141,7 @@ def finish(context: Context) -> None:
     if gateway.catalog.uncommitted is not None:
         return  # The transaction with that DDL may be waiting for the caller to end it.
     if gateway.catalog.strays or any(one.change is not None for one in gateway.catalog.grouped.values()):
-        # No table is locked here: the groups wait for their users, and new statements wait in `settled`.
+        # No table is locked here: the groups wait for their users, and new statements wait in `wait_until_applied`.
         with context.connections.transactions.defining(DdlScope), gateway.write_lock:
             finish_all(gateway, sessions_of(context))
 
@@ -152,7 +154,9 @@ def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
         _finish(gateway, sessions, gateway.catalog.grouped[key], is_new=False)
 
 
-def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_new: bool) -> Error | None:
+def _finish(
+    gateway: Gateway, sessions: GroupSessions, one: DistributedTable, *, is_new: bool
+) -> Error | None:
     """Continue a pending change at step 3.
 
     If a group refuses, undo the change and return its error. `is_new` means that no group has applied it yet.
@@ -181,7 +185,7 @@ def _finish(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, *, is_
     return None
 
 
-def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, is_new: bool) -> None:
+def _apply(sessions: GroupSessions, group: str, one: DistributedTable, sql: str, *, is_new: bool) -> None:
     """Apply a schema change exactly once in a group, retrying after a failover. Raises errors.Error."""
     retry = None
     while True:
@@ -198,7 +202,7 @@ def _apply(sessions: GroupSessions, group: str, one: GroupedTable, sql: str, *, 
             return
 
 
-def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: GroupedChange) -> None:
+def _undo(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl) -> None:
     """Undo a change in the groups that have applied it."""
     for group in sorted(set(one.groups)):
         try:
@@ -212,11 +216,11 @@ def _undo(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, change: 
     record(gateway, [replace(one, change=None)])
 
 
-def _has_changed(sessions: GroupSessions, group: str, one: GroupedTable) -> bool:
+def _has_changed(sessions: GroupSessions, group: str, one: DistributedTable) -> bool:
     """Return whether a group's table definition differs from the catalog's, ignoring idempotent COMMENTs."""
     there, here = (
         {_comparable(sql) for sql in statements if not sql.startswith("COMMENT")}
-        for statements in (made_by(sessions, group, one.table), one.made_by)
+        for statements in (fetch_table_ddl(sessions, group, one.table), one.made_by)
     )
     return there != here
 
@@ -247,14 +251,14 @@ def _unfinished(group: str, error: Error) -> OperationalError:
     )
 
 
-def _in_the_way(one: GroupedTable) -> SerializationError:
+def _blocks_ddl_error(one: DistributedTable) -> SerializationError:
     return SerializationError(
         f'transaction aborted: a schema change of table "{one.table.name}" is waiting for it',
         hint="Retry the transaction.",
     )
 
 
-def _changing(one: GroupedTable) -> OperationalError:
+def _pending_change_error(one: DistributedTable) -> OperationalError:
     name = one.table.name
     return OperationalError(
         f'a schema change of table "{name}" has not been applied in all replication groups yet',

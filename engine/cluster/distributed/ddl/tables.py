@@ -22,14 +22,14 @@ from typing import TYPE_CHECKING
 from .... import interruption
 from ....admin.system_tables.population import fill_system_tables
 from ....catalog.definition import Shape
-from ....catalog.grouped import placed
-from ....catalog.model import GroupedTable, Stray, Table, TableState
+from ....catalog.distributed import placed
+from ....catalog.model import DistributedTable, Stray, Table, TableState
 from ....commands.ddl.definitions import define
-from ....commands.ddl.distributed_tables import aside_name, given_up
-from ....commands.ddl.tables import Creation, created, is_wanted, planned
+from ....commands.ddl.distributed_tables import staging_name, without_distributed_table
+from ....commands.ddl.tables import Creation, created, plan_table, should_create
 from ....commands.ddl.tables import sweep as sweep_shards
 from ....commands.ddl.triggers import following_triggers
-from ....commands.ddl.user_types import written_out
+from ....commands.ddl.user_types import inline_user_types
 from ....errors import Error, NotSupportedError, ProgrammingError, QueryCanceledError
 from ....executor.context import Context
 from ....executor.dml.job import Load
@@ -47,11 +47,11 @@ from ....parser.statement import Statement
 from ....sharding import Strategy
 from ....types import Parameters, quote_identifier
 from ..connections.step_requests import DECISIONS
-from .catalog_sync import made_by, refresh
+from .catalog_sync import fetch_table_ddl, refresh
 from .macros import share_macros
 from .placement import groups_for, parts_in
 from .replacement import finish_replacement, renaming
-from .transactional_ddl import defining_in, take_part
+from .transactional_ddl import ddl_in_groups, enlist_groups
 
 if TYPE_CHECKING:
     from ....gateway.gateway import Gateway
@@ -71,7 +71,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
         made = parse_create_table(text)
         if gateway.is_elsewhere(made.name):
             groups: tuple[str, ...] = ()
-        elif made.temporary or is_wanted(gateway, made):
+        elif made.temporary or should_create(gateway, made):
             groups = groups_for(context, made)
         else:
             return created(None)
@@ -81,18 +81,18 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
             _check(made, groups)
             fill_system_tables(gateway, sql)
             with (
-                defining_in(context, statement, (*groups, *replaced)),
+                ddl_in_groups(context, statement, (*groups, *replaced)),
                 following_triggers(gateway, statement),
             ):
                 # Another session may have taken the name while this one waited.
-                if not is_wanted(gateway, made):
+                if not should_create(gateway, made):
                     return created(None)
                 creation = Creation(gateway, context.connections, made, parameters)
                 return created(
-                    _create(context, *planned(creation, declared, partial(_in_parts, groups)), groups)
+                    _create(context, *plan_table(creation, declared, partial(_in_parts, groups)), groups)
                 )
     if replaced:
-        take_part(context, replaced)
+        enlist_groups(context, replaced)
     strays = gateway.catalog.strays
     result = define(context, statement, parameters)
     if made.or_replace and not made.temporary and gateway.catalog.strays - strays:
@@ -131,30 +131,32 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
         )
     places = groups
     if strategy.kind != "reference":
-        beside = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
+        colocated = gateway.find_grouped(made.clause.colocate_with) if made.clause.colocate_with else None
         others = () if table.is_pinned else gateway.catalog.grouped.values()
-        places = parts_in(strategy, groups, others if beside is None else [beside])
+        places = parts_in(strategy, groups, others if colocated is None else [colocated])
     shards = None if made.clause.shards is None else ceil(made.clause.shards / len(groups))
-    definition = sort_clause(table.sort_key) + _within(strategy, shards)
+    definition = sort_clause(table.sort_key) + _group_shard_clause(strategy, shards)
     if made.clause.replication:
         definition += f" REPLICATION {made.clause.replication}"
     if creation.pattern is None:
-        definition = f"{in_groups(written_out(gateway, made.columns_sql, is_columns=True))} {definition}"
+        definition = (
+            f"{in_groups(inline_user_types(gateway, made.columns_sql, is_columns=True))} {definition}"
+        )
     else:
         definition += f" AS {creation.pattern}"
     share_macros(context, groups, f"CREATE TABLE t {made.columns_sql}")
     version = gateway.catalog.version + 1
     table = replace(table, placements=(), state=TableState.READY, version=version, replication="")
-    return _build(context, GroupedTable(table, places), definition, made, creation.parameters)
+    return _build(context, DistributedTable(table, places), definition, made, creation.parameters)
 
 
 def _build(
-    context: Context, one: GroupedTable, definition: str, made: CreateTable, parameters: Parameters
+    context: Context, one: DistributedTable, definition: str, made: CreateTable, parameters: Parameters
 ) -> int | None:
     """Create and fill a table in the groups, then publish it. `definition` is the DDL after the table's name."""
     gateway, sessions, table = context.gateway, sessions_of(context), one.table
     replaces = table.key in gateway.catalog.grouped
-    there = replace(table, name=aside_name(table)) if replaces else table
+    there = replace(table, name=staging_name(table)) if replaces else table
     new = {Stray(group, there.schema, there.name) for group in one.groups}
     gateway.catalogs.publish(gateway.catalog.with_strays(gateway.catalog.strays | new))
     try:
@@ -166,13 +168,13 @@ def _build(
         if replaces:
             one = replace(one, change=renaming(table))
         else:
-            one = replace(one, made_by=made_by(sessions, one.groups[0], table, is_new=True))
+            one = replace(one, made_by=fetch_table_ddl(sessions, one.groups[0], table, is_new=True))
     except Error:
-        with interruption.undisturbed(), suppress(Error):
+        with interruption.uninterruptible(), suppress(Error):
             sweep(gateway, sessions)
         raise
     # Nothing is swept if this fails: the catalog may have been saved all the same.
-    _name(gateway, sessions, one, new)
+    _publish(gateway, sessions, one, new)
     if table.constraint_names:
         refresh(gateway, sessions, gateway.catalog.grouped[table.key])
     return count
@@ -189,13 +191,13 @@ def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str)
         sessions.execute(group, sql).close()
 
 
-def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Parameters) -> int | None:
+def _fill(context: Context, one: DistributedTable, made: CreateTable, parameters: Parameters) -> int | None:
     """Distribute the query's rows to the groups and return their number, or None if there is no query."""
     if made.query is None:
         return None
     if not made.with_data:
         return 0
-    interruption.go_on()
+    interruption.allow_cancel()
     names = [quote_identifier(column.name) for column in one.table.columns]
     casts = (
         f"CAST({name} AS {column.type}) AS {name}"
@@ -211,14 +213,14 @@ def _fill(context: Context, one: GroupedTable, made: CreateTable, parameters: Pa
     return done.count
 
 
-def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: set[Stray]) -> None:
+def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, made: set[Stray]) -> None:
     """Add a table to the catalog, replacing any other of its name, and remove `made` from the strays."""
     catalog, table = gateway.catalog, one.table
     here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
     if here is not None:
         catalog = catalog.with_table(replace(here, state=TableState.DROPPING))
     if over_groups is not None:
-        catalog = given_up(catalog, over_groups)
+        catalog = without_distributed_table(catalog, over_groups)
     left = {
         stray
         for stray in catalog.strays - made
@@ -227,7 +229,7 @@ def _name(gateway: Gateway, sessions: GroupSessions, one: GroupedTable, made: se
     gateway.catalogs.publish(catalog.with_grouped(one).with_strays(left))
     if here is not None:
         gateway.views.hide(here)
-    gateway.views.show_over_groups([one])
+    gateway.views.create_stubs([one])
     if here is not None:
         sweep_shards(gateway, [here])
     if over_groups is not None:
@@ -266,7 +268,7 @@ def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> Sha
     return replace(clause, groups=groups, shards=len(groups) * (PARTS if is_hashed else 1))
 
 
-def _within(strategy: Strategy, shards: int | None) -> str:
+def _group_shard_clause(strategy: Strategy, shards: int | None) -> str:
     """Return the clause by which a group shards its part of a table. If `shards` is None, it uses the default."""
     count = "" if shards is None else f" SHARDS {shards}"
     if strategy.kind == "reference":

@@ -11,7 +11,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from ....commands.ddl.definitions import changing_definitions
+from ....commands.ddl.definitions import locked_for_ddl
 from ....errors import ProgrammingError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import sessions_of
@@ -24,12 +24,12 @@ from ..transactions.consistent_snapshots import enter
 
 
 @contextmanager
-def defining_in(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
+def ddl_in_groups(context: Context, statement: Statement, groups: Iterable[str]) -> Iterator[None]:
     """Enlist `groups` and hold the write lock while DDL runs in them. Raises errors.Error."""
     names = sorted(set(groups))
-    take_part(context, names)
+    enlist_groups(context, names)
     wait = partial(wait_in_groups, context, names) if names else None
-    with changing_definitions(context, statement, wait=wait):
+    with locked_for_ddl(context, statement, wait=wait):
         yield
 
 
@@ -50,7 +50,7 @@ def wait_in_groups(context: Context, groups: Iterable[str], scope: DdlScope) -> 
                 sessions.execute(group, DECISIONS, is_harmless=True).close()
 
 
-def take_part(context: Context, groups: Iterable[str]) -> None:
+def enlist_groups(context: Context, groups: Iterable[str]) -> None:
     """Enlist `groups` as writers in the open transaction block, if there is one. Raises errors.Error."""
     transaction, sessions = context.connections.transactions.explicit, sessions_of(context)
     if transaction is None:

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from ....catalog.model import GroupedTable
-from ....commands.ddl.distributed_tables import with_index
+from ....catalog.model import DistributedTable
+from ....commands.ddl.distributed_tables import distributed_table_of_index
 from ....executor.context import Context
-from ....gateway.connections.reach import reached
+from ....gateway.connections.referenced_names import reachable_tables
 from ....gateway.fixed_names import query_of_view
-from ....gateway.listing import listing_sql
 from ....gateway.shards.binding import ROWS_PREFIX
+from ....gateway.table_inspection import inspection_sql
 from ....parser.bodies import expanded_call, qualified, view_query
 from ....parser.classify import ROW_WRITES, StatementKind
 from ....parser.lexer import significant
-from ....parser.locking import LockTable, without_row_locks
+from ....parser.locks import LockTable, without_row_locks
 from ....parser.mentions import references_in
 from ....parser.names import folded
-from ....parser.references import Sort
-from ....parser.sequences import draws
+from ....parser.references import ReferenceKind
+from ....parser.sequences import may_advance_sequence
 from ....parser.statement import Statement
 
 _HAS_TARGET = ROW_WRITES | {
@@ -31,16 +31,16 @@ _HAS_TARGET = ROW_WRITES | {
 EXPLAINS = frozenset({StatementKind.EXPLAIN, StatementKind.EXPLAIN_ROUTE})
 
 
-def named(context: Context, statement: Statement) -> list[GroupedTable]:
+def distributed_tables_of(context: Context, statement: Statement) -> list[DistributedTable]:
     """Return the distributed tables that a statement reads, writes or alters, with its target first."""
     if statement.kind in EXPLAINS:
-        return named(context, statement.explained)
+        return distributed_tables_of(context, statement.explained)
     grouped = context.gateway.catalog.grouped
     if statement.kind is StatementKind.DROP and statement.object_kind == "SCHEMA":
         schema = statement.name[-1].lower()
         return [one for key, one in grouped.items() if key[0] == schema]
     if statement.targets_index:
-        table = with_index(context.gateway, statement.name)
+        table = distributed_table_of_index(context.gateway, statement.name)
         return [] if table is None else [table]
     match statement.kind:
         case StatementKind.TRUNCATE | StatementKind.DROP:
@@ -64,25 +64,25 @@ def named(context: Context, statement: Statement) -> list[GroupedTable]:
     return list({one.table.key: one for one in found}.values())
 
 
-def target_of(context: Context, statement: Statement) -> GroupedTable | None:
+def target_of(context: Context, statement: Statement) -> DistributedTable | None:
     """Return the target of a write or DDL statement, if it is a distributed table."""
     name = statement.target
     return None if name is None else find(context, name)
 
 
-def read_by_query(context: Context, query: str) -> list[GroupedTable]:
+def read_by_query(context: Context, query: str) -> list[DistributedTable]:
     """Return the distributed tables that a query reads, also through views, macros and `query()`."""
     catalog, has_own = context.gateway.catalog, context.connections.transactions.definitions.temporary_texts
-    if not has_own and not reached(query, catalog, (one.table for one in catalog.grouped.values())):
+    if not has_own and not reachable_tables(query, catalog, (one.table for one in catalog.grouped.values())):
         return []
     texts = texts_reached(context, query)
     return list({one.table.key: one for text in texts for one, _ in scans_in(context, text)}.values())
 
 
-def scans_in(context: Context, text: str) -> list[tuple[GroupedTable, bool]]:
+def scans_in(context: Context, text: str) -> list[tuple[DistributedTable, bool]]:
     """Return each scan's distributed table and whether it uses `numbered_view`. A computed name matches any table."""
     used = references_in(text)
-    names = [one.name for one in used.names if one.sort is Sort.RELATION]
+    names = [one.name for one in used.names if one.sort is ReferenceKind.RELATION]
     scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]
     return scans + [(one, False) for one in context.gateway.catalog.grouped.values() if used.computes_names]
 
@@ -99,9 +99,9 @@ def texts_reached(context: Context, query: str, *, expands: bool = False) -> Ite
         used = references_in(text)
         more = [lexeme.string or "" for lexeme in used.queries]
         for one in used.names:
-            if one.sort is Sort.RELATION and find(context, one.name) is None:
+            if one.sort is ReferenceKind.RELATION and find(context, one.name) is None:
                 more += _view_queries(context, one.name)
-            elif one.sort is Sort.FUNCTION:
+            elif one.sort is ReferenceKind.FUNCTION:
                 found = _macros(context, one.name[-1].lower())
                 more += [expanded_call(sql, text, one) or sql for sql in found] if expands else found
         texts += [text for text in dict.fromkeys(more) if text not in texts]
@@ -127,7 +127,7 @@ def _macros(context: Context, name: str) -> list[str]:
     return found if own is None or Statement(own).object_kind == "VIEW" else [*found, own]
 
 
-def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
+def find(context: Context, name: tuple[str, ...]) -> DistributedTable | None:
     """Return the distributed table `name`, or None if there is none or a temporary object shadows it."""
     if len(name) == 1 and folded(name[0]) in context.temporaries:
         return None
@@ -138,7 +138,9 @@ def find(context: Context, name: tuple[str, ...]) -> GroupedTable | None:
 
 def calls_sequence(sql: str) -> bool:
     """Return whether `sql` calls a sequence function such as `nextval`. Groups have no sequences."""
-    return draws(sql) and any(one.sort is Sort.SEQUENCE for one in references_in(sql).names)
+    return may_advance_sequence(sql) and any(
+        one.sort is ReferenceKind.SEQUENCE for one in references_in(sql).names
+    )
 
 
 def called_macro(context: Context, sql: str) -> str | None:
@@ -149,7 +151,7 @@ def called_macro(context: Context, sql: str) -> str | None:
     if not context.has_own_macros and not context.gateway.has_macros:
         return None
     temporary = context.connections.transactions.definitions.temporary_texts
-    calls = (one.name[-1].lower() for one in references_in(sql).names if one.sort is Sort.FUNCTION)
+    calls = (one.name[-1].lower() for one in references_in(sql).names if one.sort is ReferenceKind.FUNCTION)
     return next((name for name in calls if name in temporary or context.gateway.has_macro(name)), None)
 
 
@@ -158,7 +160,7 @@ def _query_in(context: Context, statement: Statement) -> str:
     match statement.kind:
         case StatementKind.QUERY:
             # The schema is available locally.
-            return listing_sql(context.gateway, statement.text) or statement.text
+            return inspection_sql(context.gateway, statement.text) or statement.text
         case StatementKind.ROW_LOCKS:
             return without_row_locks(statement.text)
         case StatementKind.COPY_TO:
@@ -169,7 +171,7 @@ def _query_in(context: Context, statement: Statement) -> str:
             return (made.query or "") if made.with_data else ""
         case StatementKind.SETTING:
             return (
-                (listing_sql(context.gateway, statement.text) or statement.text)
+                (inspection_sql(context.gateway, statement.text) or statement.text)
                 if "(" in statement.text
                 else ""
             )

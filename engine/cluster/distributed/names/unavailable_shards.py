@@ -7,22 +7,22 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from ....admin.system_tables.grouped import groups_of, holds
+from ....admin.system_tables.distributed import groups_of, holds
 from ....errors import Error
 from ....executor.context import Context
 from ....parser.statement import Statement
-from .named_tables import named
+from .named_tables import distributed_tables_of
 
 
-def tell_missing(context: Context, statement: Statement, error: Error) -> None:
+def add_missing_shards(context: Context, statement: Statement, error: Error) -> None:
     """If an error names a group, add the statement's shards in that group to its detail."""
     with suppress(Error):  # The original error is more useful.
         shards = [
             f"shard {number} of {one.table.name} ({holds(one, group)})"
-            for one in named(context, statement)
+            for one in distributed_tables_of(context, statement)
             for number, group in enumerate(groups_of(one))
             if f'the group "{group}"' in error.message
         ]
-        told = f"The group stores {', '.join(dict.fromkeys(shards))}."
-        if shards and told not in (error.detail or ""):  # A nested statement may have added it.
-            error.detail = f"{error.detail or ''}\n{told}".strip()
+        detail = f"The group stores {', '.join(dict.fromkeys(shards))}."
+        if shards and detail not in (error.detail or ""):  # A nested statement may have added it.
+            error.detail = f"{error.detail or ''}\n{detail}".strip()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from ....catalog.grouped import groups_for
+from ....catalog.distributed import groups_for
 from ....errors import Error, QueryCanceledError
 from ....executor.context import Context
 from ....executor.remote.group_sessions import sessions_of
@@ -12,13 +12,13 @@ from ....node_requests import DataVersion
 from ....parser.statement import Statement
 from ....tasks import complete_all
 from ....types import Parameters
-from ..names.named_tables import named
-from .planning import known_group
+from ..names.named_tables import distributed_tables_of
+from .group_plans import known_group
 
 
 def data_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
     """Return a value that stays the same only while the query's answer does, or None if a group cannot tell."""
-    if not (tables := named(context, statement)):
+    if not (tables := distributed_tables_of(context, statement)):
         return None
     routed = known_group(context, tables, statement.text, parameters)
     groups, sessions = groups_for(tables) if routed is None else [routed], sessions_of(context)

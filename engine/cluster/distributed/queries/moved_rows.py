@@ -14,8 +14,8 @@ from itertools import chain
 from typing import TYPE_CHECKING
 
 from .... import interruption
-from ....executor.dml.staged_load import arrow_moves
-from ....executor.queries.fragment_schemas import Form, form_of
+from ....executor.dml.staged_load import are_arrow_safe
+from ....executor.queries.fragment_schemas import FragmentSchema, describe_fragment
 from ....executor.queries.scan_counts import FragmentRun, counted_run
 from ....gateway.connections.transport import are_changed
 from ....gateway.participants.markers import NUMBERED
@@ -28,10 +28,10 @@ from ....parser.parameters import parameters_in
 from ....planner.plan import MoveKind
 from ....planner.row_numbers import rowid_across_groups
 from ....storage import duck
-from ....storage.rows import HANDED_IN, empty_batch, parts, without_views
+from ....storage.rows import INPUT_ROWS, empty_batch, parts, without_views
 from ....tasks import complete
 from ....types import Column, Parameters, quote_identifier
-from ..connections.fan_out import at_once
+from ..connections.fan_out import run_in_parallel
 
 if TYPE_CHECKING:
     import pyarrow as pa
@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from ....executor.remote.group_sessions import GroupSessions
     from ....gateway.services.groups import Offer
     from ....planner.plan import Fragment, Move
-    from .planning import GroupPlan
+    from .group_plans import GroupPlan
 
 _BATCH_ROWS = 32_768
 _DESTINATION = '"destination of the row"'
@@ -113,7 +113,7 @@ class MovedRows:
         sources = {self._group(move.source, shard): shard for shard in move.source.shards}
         create = f"CREATE OR REPLACE TEMP TABLE {table} AS"
         # A group keeps the rows as Arrow if the statement would only copy them (`fragments.receive_rows`).
-        has_destination = move.number_sql is not None and ("" in sources or not arrow_moves(columns))
+        has_destination = move.number_sql is not None and ("" in sources or not are_arrow_safe(columns))
         needs_table = (
             has_destination
             or are_changed(columns)
@@ -121,18 +121,20 @@ class MovedRows:
             or self._planned.plan.needs_statistics
         )
         listed = form.arrived if needs_table else "*"
-        making = f"{create} SELECT {listed} FROM {quote_identifier(HANDED_IN)}"
+        making = f"{create} SELECT {listed} FROM {quote_identifier(INPUT_ROWS)}"
         if move.kind is MoveKind.MATERIALIZE:
-            at_once(lambda group: self._keep(move, create, group, sources[group]), list(sources))
+            run_in_parallel(
+                lambda group: self._materialize(move, create, group, sources[group]), list(sources)
+            )
         elif "" in sources:
             self._send(move, making, readers)
         else:
-            self._pass(move, columns, making, readers, sources)
+            self._move_between_groups(move, columns, making, readers, sources)
 
     def _hints_of(self, move: Move) -> Hint:
         return self._hints | Hint.BROADCAST if move.kind.copies else self._hints
 
-    def _keep(self, move: Move, create: str, group: str, shard: int) -> None:
+    def _materialize(self, move: Move, create: str, group: str, shard: int) -> None:
         sql = f"{create} {self.text(move.source, shard)}"
         with self.profiled(group, self._hints, counted_run()) as hints, work(move.source.name, shard) as done:
             made = self._sessions.reader(group).execute(group, sql, hints=hints)
@@ -145,15 +147,15 @@ class MovedRows:
             group, table = self._left.pop()
             self._sessions.reader(group).drop(group, table)
 
-    def _form(self, fragment: Fragment) -> Form:
+    def _form(self, fragment: Fragment) -> FragmentSchema:
         if fragment.name not in self._forms:
             with self._context.connections.reader(None) as connection:
-                self._forms[fragment.name] = form_of(
+                self._forms[fragment.name] = describe_fragment(
                     fragment, connection, stand_in(fragment), self._parameters, is_remote=True
                 )
         return self._forms[fragment.name]
 
-    def _pass(
+    def _move_between_groups(
         self,
         move: Move,
         columns: Sequence[Column],
@@ -162,44 +164,44 @@ class MovedRows:
         sources: dict[str, int],
     ) -> None:
         """Move rows between groups. `making` is the SQL that stores them; `sources` maps groups to shards."""
-        is_dealt = move.number_sql is not None and arrow_moves(columns)
+        is_partitioned = move.number_sql is not None and are_arrow_safe(columns)
         # Rows that Arrow cannot partition are broadcast, and DuckDB filters them.
-        is_picked = move.number_sql is not None and not is_dealt
+        is_picked = move.number_sql is not None and not is_partitioned
 
-        copies = 1 if is_dealt else len(readers)
+        copies = 1 if is_partitioned else len(readers)
 
         def offer(group: str) -> Offer:
-            sql = self._leaving(move, sources[group])
+            sql = self._outgoing_sql(move, sources[group])
             with (
                 self.profiled(group, self._planned.hints, counted_run()) as hints,
                 work(move.source.name, sources[group]) as done,
             ):
-                session = self._sessions.exchanging(group)
+                session = self._sessions.exchange_session(group)
                 made = session.offer(
-                    Execute(sql, parameters_in(sql, self._parameters), hints), is_dealt=is_dealt
+                    Execute(sql, parameters_in(sql, self._parameters), hints), is_partitioned=is_partitioned
                 )
                 done.rows, done.bytes = made.rows, made.bytes * copies
             return made
 
-        offers = at_once(offer, list(sources))
+        offers = run_in_parallel(offer, list(sources))
 
         def take(shard: int) -> None:
             picking = f" WHERE {_DESTINATION} = {shard}" if is_picked else ""
-            self._sessions.exchanging(readers[shard]).take(
-                Execute(making + picking, hints=self._hints_of(move)), offers, shard if is_dealt else 0
+            self._sessions.exchange_session(readers[shard]).take(
+                Execute(making + picking, hints=self._hints_of(move)), offers, shard if is_partitioned else 0
             )
 
-        at_once(take, list(readers))
+        run_in_parallel(take, list(readers))
 
     def _send(self, move: Move, making: str, readers: dict[int, str]) -> None:
         """Send rows of local tables to the groups, as the session's connection sees them."""
-        sessions = {shard: self._sessions.exchanging(group) for shard, group in readers.items()}
+        sessions = {shard: self._sessions.exchange_session(group) for shard, group in readers.items()}
         for session in sessions.values():
             session.hand_in(None)
         # The query runs once, since it might give other rows the next time. Each group picks its own.
         with work(move.source.name, move.source.shards[0]) as done:
             done.bytes = 0
-            for batch in self._batches(self._leaving(move, move.source.shards[0])):
+            for batch in self._batches(self._outgoing_sql(move, move.source.shards[0])):
                 done.rows += batch.num_rows
                 done.bytes += batch.nbytes * len(sessions)
                 for part in parts(without_views(batch)):
@@ -215,7 +217,7 @@ class MovedRows:
         none = empty_batch(duck.arrow_schema(connection, sql, parameters))
         return chain([none], duck.arrow_stream(connection, sql, parameters, _BATCH_ROWS))
 
-    def _leaving(self, move: Move, shard: int) -> str:
+    def _outgoing_sql(self, move: Move, shard: int) -> str:
         """Return the query for the rows in transfer format. For a shuffle, the last column is the destination."""
         number = "" if move.number_sql is None else f", {move.number_sql} AS {_DESTINATION}"
         return f"SELECT {self._form(move.source).leaving}{number} FROM ({self.text(move.source, shard)})"

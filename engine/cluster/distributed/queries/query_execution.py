@@ -3,8 +3,8 @@
 Local tables are sent to the groups if that moves less data. All other inputs are joined with the groups' rows here.
 Outside a transaction, a query is retried if a node is lost before it has produced rows.
 
-Other modules handle planning (`planning.py`), snapshots of the groups (`transactions/consistent_snapshots.py`) and of
-local tables (`transactions/local_tables.py`), and merging (`executor/queries/streamed_binding.py`).
+Other modules handle planning (`group_plans.py`), snapshots of the groups (`transactions/consistent_snapshots.py`) and
+of local tables (`transactions/local_tables.py`), and merging (`executor/queries/streamed_binding.py`).
 """
 
 from __future__ import annotations
@@ -22,31 +22,31 @@ from ....errors import Error, OperationalError, ProgrammingError
 from ....executor.context import Context
 from ....executor.queries import streamed_binding
 from ....executor.queries.cardinality_feedback import learn_from_run
-from ....executor.remote.failover_wait import is_refusal
-from ....executor.remote.group_sessions import GroupSessions, is_loss
+from ....executor.remote.failover_wait import is_no_primary_error
+from ....executor.remote.group_sessions import GroupSessions, is_node_unavailable
 from ....gateway.composed import at_position
 from ....gateway.results.query_start import exactly
 from ....gateway.results.result import Result
 from ....lazy import logger
 from ....monitoring.recorder import recording
 from ....parser.pivots import with_values
-from ....planner.spreading import bytes_read
+from ....planner.replica_scan_cost import bytes_read
 from ....planner.tier import Tier
 from ....storage import duck
-from ....storage.rows import HANDED_IN
+from ....storage.rows import INPUT_ROWS
 from ....types import Parameters
 from ..connections import replicas
-from ..connections.answers import arrow_wanted
+from ..connections.result_format import arrow_wanted
 from ..transactions import consistent_snapshots
-from ..transactions.local_tables import read_beside
+from ..transactions.local_tables import read_with_local_tables
+from .group_plans import GroupPlan, known_group, plan_distributed, plan_gather
 from .moved_rows import MovedRows, stand_in
-from .planning import GroupPlan, known_group, plan_gather, plan_over
 from .statistics import GroupStatistics
 
 if TYPE_CHECKING:
     import pyarrow as pa
 
-    from ....catalog.model import GroupedTable
+    from ....catalog.model import DistributedTable
     from ....executor.queries.scan_counts import FragmentRun
     from ....gateway.connections import SessionConnections
     from ....planner.plan import Fragment
@@ -98,7 +98,7 @@ class GroupReads:
         """Return the SQL that a group runs for a fragment. Tables have their user-visible names there."""
         return self._moved.text(fragment, shard)
 
-    are_apart = True
+    are_groups = True
 
     def bring(self, fragment: Fragment) -> None:
         """Run the exchanges that deliver a fragment's inputs to its groups. Raises errors.Error."""
@@ -140,7 +140,7 @@ class GroupReads:
             ):
                 yield from result.batches()
         except Error as error:
-            raise _as_told(error) from None
+            raise _client_error(error) from None
 
     def close(self) -> None:
         """Release the sessions and the exchanged rows. This is idempotent."""
@@ -154,7 +154,7 @@ class GroupReads:
 def run_query(
     context: Context,
     sessions: GroupSessions,
-    tables: Sequence[GroupedTable],
+    tables: Sequence[DistributedTable],
     sql: str,
     parameters: Parameters,
 ) -> Result:
@@ -164,7 +164,7 @@ def run_query(
         return _run_in(context, sessions, group, sql, parameters)
     fill_system_tables(context.gateway, sql)
     sql = with_pivot_values(context, sql)
-    planned = plan_over(context, sessions, tables, sql, parameters)
+    planned = plan_distributed(context, sessions, tables, sql, parameters)
     try:
         return _first_rows(context, sessions, planned, sql, parameters)
     except ProgrammingError as error:
@@ -188,9 +188,9 @@ def _first_rows(
     """Run a query until it produces rows, retrying on the remaining nodes if one is lost before then."""
     transaction = context.connections.transactions.current
     is_bound = transaction is not None and (
-        sessions.begun or sessions.reads_to_write or not transaction.isolation.sees_anew
+        sessions.begun or sessions.reads_to_write or not transaction.isolation.has_statement_snapshots
     )
-    is_once = is_bound or HANDED_IN in sql or (transaction is not None and planned.reads_here)
+    is_once = is_bound or INPUT_ROWS in sql or (transaction is not None and planned.reads_here)
     left = 1 if is_once else _TRIES
     while True:
         began_s, left = time.monotonic(), left - 1
@@ -199,16 +199,16 @@ def _first_rows(
                 return run_plan(context, sessions, planned, sql, parameters)
         except Error as error:
             has_waited = (
-                is_refusal(error)
+                is_no_primary_error(error)
                 and not isinstance(error, _ReaderLostError)
                 and time.monotonic() - began_s > _WAITED_S
             )
-            if has_waited or not left or not is_loss(error):
-                raise _as_told(error) from None
+            if has_waited or not left or not is_node_unavailable(error):
+                raise _client_error(error) from None
         interruption.check()
 
 
-def _as_told(error: Error) -> Error:
+def _client_error(error: Error) -> Error:
     """Translate an error that the client would mistake for the loss of its own connection."""
     if error.sqlstate not in ("08001", "08006"):
         return error
@@ -231,9 +231,11 @@ def run_plan(
     has_rowid = "rowid" in sql.lower()
     is_over_views = plan.is_bound and not has_rowid
     if planned.reads_here:
-        return read_beside(context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views)
+        return read_with_local_tables(
+            context, sessions, planned.groups_read(), sql, start, is_over_views=is_over_views
+        )
     known = GroupStatistics(context, sessions, planned.groups)
-    read_by = consistent_snapshots.reading(
+    read_by = consistent_snapshots.read_sessions(
         context,
         sessions,
         planned.groups_read(),
@@ -250,11 +252,13 @@ def _run_in(
     """Run the user's SQL unchanged in one group."""
 
     def run(by: GroupSessions) -> Result:
-        return passed_on(by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True))
+        return wrap_group_result(
+            by.execute(group, sql, parameters, arrow=arrow_wanted(context), is_harmless=True)
+        )
 
-    if consistent_snapshots.has_entered(context, sessions, [group]):
+    if consistent_snapshots.enlist_if_needed(context, sessions, [group]):
         return run(sessions)
-    return replicas.read_alone(context, sessions, group, run) or run(sessions)
+    return replicas.read_from_replica(context, sessions, group, run) or run(sessions)
 
 
 def _start(
@@ -287,7 +291,7 @@ def _start(
     return learn_from_run(context, planned.plan, result)
 
 
-def passed_on(result: Result) -> Result:
+def wrap_group_result(result: Result) -> Result:
     """Wrap a group's result as a result of this session."""
     if not result.columns:
         return Result((), result.tag, rowcount=result.rowcount)

@@ -1,8 +1,8 @@
 """This module stores the rows of a distributed query for INSERT … SELECT, CREATE TABLE … AS and COPY … TO.
 
 `forwarding/fed_statements.py` splits the statement into its query and the rest. Both may need the session's connection,
-so the query's rows are buffered until the rest reads them as the table `storage.rows.HANDED_IN`. Large results spill to
-disk, which bounds memory.
+so the query's rows are buffered until the rest reads them as the table `storage.rows.INPUT_ROWS`. Large results spill
+to disk, which bounds memory.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from functools import partial
 
 from ....errors import InternalError
 from ....executor.context import Context
-from ....executor.dml.uploaded_rows import handed_in
-from ....gateway.connections.transport import arrived, select_lists
+from ....executor.dml.uploaded_rows import with_uploaded_rows
+from ....gateway.connections.transport import decoding_list, select_lists
 from ....gateway.connections.unions import has_union
 from ....gateway.results.query_start import exactly
 from ....gateway.results.result import Result
@@ -24,35 +24,37 @@ from ....parser.classify import StatementKind
 from ....parser.names import folded
 from ....parser.parameters import parameters_in
 from ....parser.statement import Statement
-from ....storage.rows import HANDED_IN
+from ....storage.rows import INPUT_ROWS
 from ....types import Parameters, quote_identifier
-from ...forwarding.fed_statements import ALL_ROWS, Fed, collated_rest, take_apart
+from ...forwarding.fed_statements import ALL_ROWS, SplitStatement, collated_rest, split_off_query
 
 
 def run_fed(context: Context, statement: Statement, parameters: Parameters) -> Result:
     """Run a statement whose query reads distributed tables but whose target is not distributed. Raises errors.Error."""
     is_copy = statement.kind is StatementKind.COPY_TO
-    fed = _copy(statement, parameters) if is_copy else take_apart(context, statement, parameters)
+    fed = _copy(statement, parameters) if is_copy else split_off_query(context, statement, parameters)
     if fed is None:
         raise InternalError(f"{statement.kind.value.upper()} reads distributed tables but has no query")
-    arriving, result = carried_answer(
+    arriving, result = buffer_query(
         context, fed.query, fed.query_parameters, partial(context.run_for, exactly)
     )
     with closing(result), result.fetch_record_batch() as rows:
-        source = f"SELECT {arriving} FROM {quote_identifier(HANDED_IN)}"
+        source = f"SELECT {arriving} FROM {quote_identifier(INPUT_ROWS)}"
         rest = collated_rest(context, statement, fed).replace(ALL_ROWS, source)
-        return handed_in(context, rows, partial(context.run, rest, fed.rest_parameters))
+        return with_uploaded_rows(context, rows, partial(context.run, rest, fed.rest_parameters))
 
 
-def _copy(statement: Statement, parameters: Parameters) -> Fed | None:
+def _copy(statement: Statement, parameters: Parameters) -> SplitStatement | None:
     parts = statement.numbered.copy_to
     if parts is None:
         return None
     rest = f"COPY ({ALL_ROWS}) {parts.rest}"
-    return Fed(parts.query, parameters_in(parts.query, parameters), rest, parameters_in(rest, parameters))
+    return SplitStatement(
+        parts.query, parameters_in(parts.query, parameters), rest, parameters_in(rest, parameters)
+    )
 
 
-def carried_answer(
+def buffer_query(
     context: Context, query: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
 ) -> tuple[str, Result]:
     """Run a query, and return a select list that restores its columns together with its rows in transfer format.
@@ -67,11 +69,11 @@ def carried_answer(
             columns = binder.describe(f"SELECT * FROM ({query}\n)") or ()
     listed = ""
     if columns and (not are_distinct or has_states(columns) or any(has_union(one.type) for one in columns)):
-        with context.connections.trying() as connection:
+        with context.connections.probe_connection() as connection:
             out, listed = select_lists(connection, query, columns, parameters)
         query = f"SELECT {out} FROM ({query}\n)"
     result = run(query, parameters)
     if not result.keep(BATCH_ROWS):
         result.move(context.gateway.scratch.path)
     result.check()
-    return listed or arrived(result.columns, {}), result
+    return listed or decoding_list(result.columns, {}), result

@@ -21,44 +21,44 @@ from typing import TYPE_CHECKING
 
 from sqlglot import exp
 
-from ....commands.ddl.user_types import written_out
+from ....commands.ddl.user_types import inline_user_types
 from ....errors import Error, ProgrammingError
-from ....executor.dml.given_rows import typed_rows
-from ....executor.dml.volatility import unsteady_call
+from ....executor.dml.input_rows import typed_rows
+from ....executor.dml.volatility import volatile_call
 from ....executor.queries.row_numbers import with_rowids
 from ....executor.remote.group_sessions import sessions_of
-from ....gateway.composed import Composed, at_position, check, numbered_from
-from ....gateway.connections.carrying import make_like
-from ....gateway.listing import listing_sql
+from ....gateway.composed import ComposedSql, at_position, check, numbered_from
+from ....gateway.connections.row_transfer import make_like
 from ....gateway.results.query_start import WantsArrow, exactly
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.names import user_table
 from ....gateway.shards.stub_tables import empty_table
+from ....gateway.table_inspection import inspection_sql
 from ....parser.classify import StatementKind
-from ....parser.dml import Match, parse_change
+from ....parser.dml import Match, parse_dml
 from ....parser.insert import parse_insert
 from ....parser.lexer import significant
 from ....parser.mentions import references_in
 from ....parser.names import name_at
 from ....parser.parameters import check_parameters, parameters_in
 from ....parser.reader import Reader
-from ....parser.references import BEGINS_QUERY, Sort
+from ....parser.references import BEGINS_QUERY, ReferenceKind
 from ....parser.statement import Statement
 from ....planner.analysis import analyse
 from ....planner.gather import mentioned_names, needed_columns
 from ....planner.row_numbers import with_row_numbers
 from ....planner.target_keys import member_condition, needed_rows
 from ....storage import duck
-from ....storage.arriving import arriving
+from ....storage.input_stream import registered_stream
 from ....storage.rows import ROWS_NAME
 from ....types import Parameters, quote_identifier, quote_string
 from ...forwarding.carried_collations import collations_of, with_collations
 from ..connections.metadata_group import is_primary
 from ..names.named_tables import called_macro, read_by_query
 from ..transactions.consistent_snapshots import one_snapshot
-from ..transactions.local_tables import tables_at_home
+from ..transactions.local_tables import local_tables_in
 from .query_execution import run_query
-from .query_sinks import carried_answer
+from .query_sinks import buffer_query
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
@@ -73,7 +73,7 @@ def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
     if target is None or not target.is_distributed:
         return False
     is_current = is_primary(context) and not context.connections.transactions.writers()
-    return not is_current and bool(tables_at_home(context, text))
+    return not is_current and bool(local_tables_in(context, text))
 
 
 def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
@@ -96,7 +96,7 @@ def needs_rows(context: Context, statement: Statement, target: Table | None) -> 
 def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsArrow | None = None) -> Result:
     """Run a query for the running statement, whose privileges cover it, on the primaries. Raises errors.Error."""
     sessions, execution = sessions_of(context), context.execution
-    text = written_out(context.gateway, sql)
+    text = inline_user_types(context.gateway, sql)
     tables = read_by_query(context, text) or sessions.planned.tables[:1]
     sessions.planned.add(tables)
     before = context.wants_arrow, sessions.reads_to_write, execution.plan, execution.tier
@@ -114,11 +114,11 @@ def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[st
     `parameters` are those of the whole statement. Raises errors.Error.
     """
     run, name = partial(run_within, context, wants=exactly), _new_name()
-    listed, result = carried_answer(context, query, parameters_in(query, parameters), run)
+    listed, result = buffer_query(context, query, parameters_in(query, parameters), run)
     with (
         closing(result),
         result.fetch_record_batch() as rows,
-        arriving(context.connections.gateway, name, rows.schema, rows),
+        registered_stream(context.connections.gateway, name, rows.schema, rows),
     ):
         yield f"SELECT {listed} FROM {quote_identifier(name)}"
 
@@ -134,12 +134,12 @@ def run_listing(context: Context, sql: str, parameters: Parameters) -> Result | 
         for group in table.groups[: len(table.placements)]:
             with closing(sessions_of(context).execute(group, f"FROM {call}", arrow=exactly)) as part:
                 rows = part.fetch_record_batch()
-                with arriving(connection, ROWS_NAME, rows.schema, rows):
+                with registered_stream(connection, ROWS_NAME, rows.schema, rows):
                     duck.execute(connection, f"INSERT INTO {name} FROM {ROWS_NAME}")
         return name
 
     with ExitStack() as stack:
-        if (text := listing_sql(context.gateway, sql, fetch)) is None:
+        if (text := inspection_sql(context.gateway, sql, fetch)) is None:
             return None
         result = run_within(context, text, parameters, context.wants_arrow)
         if not result.keep(BATCH_ROWS):
@@ -186,7 +186,7 @@ def _error_position(context: Context, statement: Statement, parameters: Paramete
         parts = statement.insert
         if parts is None or parts.is_values or parts.prefix:
             raise
-        query = Composed(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))
+        query = ComposedSql(((parts.query, parts.body_start + parts.body.rindex(parts.query)),))
         try:
             with numbered_from(statement.text):
                 check(context.connections.gateway, query, parameters)
@@ -270,7 +270,7 @@ class _Rewrite:
         }
         for one in reversed(references_in(text).names):
             query = f"SELECT * FROM {text[one.start : one.end]}"
-            if one.sort is Sort.RELATION and one.start in nodes and is_remote(context, query):
+            if one.sort is ReferenceKind.RELATION and one.start in nodes and is_remote(context, query):
                 query = needed.get(one.start, query)
                 if query not in stored:
                     stored[query] = self._stored(query)
@@ -280,7 +280,7 @@ class _Rewrite:
 
     def joined(self, text: str) -> str:
         """Fetch the rows that have a match, if a write joins one relation and ignores its other rows."""
-        context, parts = self._context, parse_change(text)
+        context, parts = self._context, parse_dml(text)
         if parts is None or parts.source is None or parts.source.offset is None or parts.condition is None:
             return text
         source, condition, alias = parts.source.text, parts.condition.text, _alias_of(parts.source.text)
@@ -289,7 +289,7 @@ class _Rewrite:
         if (
             "rowid" in text.lower()
             or context.is_secured
-            or unsteady_call(significant(parts.prefix.text + condition))
+            or volatile_call(significant(parts.prefix.text + condition))
             or called_macro(context, condition)
         ):
             return text  # The condition is evaluated twice.
@@ -331,17 +331,17 @@ def _subqueries(text: str) -> list[tuple[int, int]]:
     """Return the spans of the outermost parenthesized queries."""
     reader, spans, index = Reader(text), [], 0
     while index < reader.end:
-        behind = reader.closing(index) if reader.symbol(index) == "(" else None
-        if behind is not None and reader.word(index + 1) in BEGINS_QUERY:
-            spans.append((reader.lexemes[index].end, reader.lexemes[behind].start))
-            index = behind
+        closing_at = reader.closing(index) if reader.symbol(index) == "(" else None
+        if closing_at is not None and reader.word(index + 1) in BEGINS_QUERY:
+            spans.append((reader.lexemes[index].end, reader.lexemes[closing_at].start))
+            index = closing_at
         index += 1
     return spans
 
 
 def _relation_starts(text: str) -> set[int]:
     """Return the offsets at which `text` names tables and views, other than its own CTEs."""
-    return {one.start for one in references_in(text).names if one.sort is Sort.RELATION}
+    return {one.start for one in references_in(text).names if one.sort is ReferenceKind.RELATION}
 
 
 def _new_name() -> str:

@@ -12,25 +12,25 @@ import pyarrow as pa
 
 from ....executor.dml.scatter import scatter
 from ....gateway.results.result import Result
-from ....gateway.results.shuffle_output import OfferedRows
+from ....gateway.results.shuffle_output import ShuffleOutput
 from ....storage.rows import coalesced, without_views
 
 _BATCH_ROWS, _BATCH_BYTES = 65_536, 1 << 20
 
 
-def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
+def offer(result: Result, directory: Path, *, is_partitioned: bool) -> ShuffleOutput:
     """Read an Arrow result to its end, and buffer its rows for other groups. Raises errors.Error.
 
-    With `is_dealt`, the last column is each row's partition number and is removed. Otherwise all rows go to partition
-    0.
+    With `is_partitioned`, the last column is each row's partition number and is removed. Otherwise all rows go to
+    partition 0.
     """
-    rows = OfferedRows(directory)
+    rows = ShuffleOutput(directory)
     try:
         schema = result.fetch_record_batch(_BATCH_ROWS).schema
         # DuckDB ends a batch with each row group, and for small batches Arrow's per-call overhead dominates.
         batches = map(without_views, coalesced(result.batches(_BATCH_ROWS), _BATCH_ROWS, _BATCH_BYTES))
-        if is_dealt:
-            rows.fill(schema.remove(len(schema) - 1), _dealt(batches))
+        if is_partitioned:
+            rows.fill(schema.remove(len(schema) - 1), _partitioned(batches))
         else:
             rows.fill(schema, ((0, batch) for batch in batches))
     except BaseException:
@@ -41,7 +41,7 @@ def offer(result: Result, directory: Path, *, is_dealt: bool) -> OfferedRows:
     return rows
 
 
-def _dealt(batches: Iterable[pa.RecordBatch]) -> Iterator[tuple[int, pa.RecordBatch]]:
+def _partitioned(batches: Iterable[pa.RecordBatch]) -> Iterator[tuple[int, pa.RecordBatch]]:
     for batch in batches:
         last = batch.num_columns - 1
         numbers = batch.column(last).to_numpy().astype("uint16")  # numpy sorts wider integers by comparison.

@@ -9,12 +9,12 @@ from typing import TYPE_CHECKING
 
 from .... import interruption
 from ....errors import Error
-from ....executor.queries.sampling import Counts, Question, Samples
-from ....executor.remote.group_sessions import is_loss
+from ....executor.queries.sampling import Counts, SampleQuery, Samples
+from ....executor.remote.group_sessions import is_node_unavailable
 from ....gateway.gateway import Gateway
 from ....gateway.shards.binding import view_name
 from ....types import quote_identifier
-from ..connections.fan_out import at_once
+from ..connections.fan_out import run_in_parallel
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
@@ -35,16 +35,16 @@ class KnownSizes:
 
     def __init__(self, _gateway: Gateway) -> None:
         self._lock = threading.Lock()
-        self._told: dict[str, tuple[float, int, Sizes]] = {}
+        self._reported: dict[str, tuple[float, int, Sizes]] = {}
 
     def of(self, sessions: GroupSessions, group: str, version: int) -> Sizes:
         """Return the table sizes of a group, refreshing them if they have expired or the catalog `version` differs."""
         with self._lock:
-            asked_s, known_version, sizes = self._told.get(group, (0.0, -1, {}))
+            asked_s, known_version, sizes = self._reported.get(group, (0.0, -1, {}))
             if known_version == version and time.monotonic() - asked_s < _KNOWN_S:
                 return sizes
             # Concurrent callers use the old sizes during the refresh.
-            self._told[group] = (time.monotonic(), version, sizes)
+            self._reported[group] = (time.monotonic(), version, sizes)
         lent = sessions.lend()  # This query is not part of the user's transaction.
         try:
             rows = lent.execute(group, _ASKED).fetchall()
@@ -57,7 +57,7 @@ class KnownSizes:
             for schema, name, count, size in rows
         }
         with self._lock:
-            self._told[group] = (time.monotonic(), version, sizes)
+            self._reported[group] = (time.monotonic(), version, sizes)
         return sizes
 
 
@@ -93,7 +93,7 @@ class GroupStatistics(Samples):
             )
         return self._known.of(self._sessions, self._groups[place], self._version).get(table.key, (0, 0))
 
-    def _ask(self, table: Table, question: Question) -> list[Counts] | None:
+    def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
         if table.placements == (len(self._groups),):
             return self._ask_gateway([question(0, view_name(table))])
         lent = self._sessions.lend()  # Sampling is not part of the user's transaction.
@@ -105,10 +105,10 @@ class GroupStatistics(Samples):
             return int(seen), int(found)
 
         try:
-            return at_once(ask, range(table.strategy.shard_count))
+            return run_in_parallel(ask, range(table.strategy.shard_count))
         except Error as error:
             interruption.check()
-            self._may_ask = not is_loss(error)
+            self._may_ask = not is_node_unavailable(error)
             return None
         finally:
             self._sessions.give_back(lent)

@@ -16,11 +16,11 @@ from ....executor.dml.pinned_keys import MOST_KEYS
 from ....parser.isolation import Isolation
 from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, decider_of, others_of, public_name
-from ....transactions.distributed.steps import HOME, Ask, Commit, Prepare
+from ....transactions.distributed.steps import HOME, Commit, Prepare, StepRequest
 from ....transactions.distributed.two_phase_commit import commit, end_prepared, prepare, settle
 from ....types import quote_string
-from ..connections.metadata_group import is_primary, takes_part, transact_at_home
-from ..connections.step_requests import ask, drive, with_lock_timeout
+from ..connections.metadata_group import is_participant, is_primary, transact_in_metadata_group
+from ..connections.step_requests import drive, perform_step, with_lock_timeout
 
 if TYPE_CHECKING:
     from ....executor.context import Context
@@ -34,7 +34,7 @@ def commit_groups(context: Context, sessions: GroupSessions, transaction: Transa
     The transaction ends in the groups even on failure. Raises errors.Error.
     """
     yield from _before_end(context, sessions, transaction)
-    changed = sessions.changed | ({HOME} if takes_part(context) else set())
+    changed = sessions.changed | ({HOME} if is_participant(context) else set())
     steps = commit(transaction.id, sorted(changed), sorted(sessions.begun - changed))
     _warn_of(context, (yield from drive(steps, partial(_ask, context, sessions))))
 
@@ -55,7 +55,7 @@ def prepare_groups(
 def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *, commits: bool) -> None:
     """Run COMMIT PREPARED or ROLLBACK PREPARED, given the transaction's internal name. Raises errors.Error."""
     interruption.decide()
-    is_committed, left = complete(drive(end_prepared(name, commits=commits), partial(ask, sessions)))
+    is_committed, left = complete(drive(end_prepared(name, commits=commits), partial(perform_step, sessions)))
     if is_committed != commits:
         raise ProgrammingError(
             f'prepared transaction with identifier "{public_name(name)}" does not exist',
@@ -73,7 +73,7 @@ def _before_end(context: Context, sessions: GroupSessions, transaction: Transact
     if transaction.isolation is not Isolation.SERIALIZABLE:
         for group in sessions.begun - sessions.changed:  # The outcome does not depend on these groups.
             yield from sessions.abort(group)
-    if sessions.changed or takes_part(context):
+    if sessions.changed or is_participant(context):
         interruption.decide()  # A cancel from here on would report a committed transaction as failed.
 
 
@@ -89,13 +89,13 @@ def _warn_of(context: Context, left: Sequence[str]) -> None:
         )
 
 
-def _ask(context: Context, sessions: GroupSessions, wanted: Ask) -> Task[object]:
-    """Perform a step like `ask`, but use the session's own transaction for the metadata group."""
+def _ask(context: Context, sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
+    """Perform a step like `perform_step`, but use the session's own transaction for the metadata group."""
     if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
-        return (yield from ask(sessions, wanted))
+        return (yield from perform_step(sessions, wanted))
     yield BLOCKING
     sql = f"PREPARE TRANSACTION {quote_string(wanted.name)}" if isinstance(wanted, Prepare) else "COMMIT"
-    if transact_at_home(context, sql).tag == "ROLLBACK":
+    if transact_in_metadata_group(context, sql).tag == "ROLLBACK":
         raise OperationalError(
             "transaction failed and was rolled back",
             sqlstate="40000",
@@ -116,7 +116,7 @@ def settle_group(
     for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):
         awaits_user = bool(others_of(name)) and name in _prepared(sessions, decider_of(name))
         if not awaits_user:
-            complete(drive(settle(group, name), partial(ask, sessions)))
+            complete(drive(settle(group, name), partial(perform_step, sessions)))
             count += 1
     return count
 

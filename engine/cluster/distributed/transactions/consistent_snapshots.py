@@ -18,20 +18,20 @@ from functools import partial
 from .... import interruption
 from ....errors import Error, Notice, Reason, SerializationError
 from ....executor.context import Context
-from ....executor.remote.group_sessions import GroupSessions, groups_of, is_loss, sessions_of
+from ....executor.remote.group_sessions import GroupSessions, groups_of, is_node_unavailable, sessions_of
 from ....executor.remote.stale_plans import OutdatedPlanError
 from ....parser.consistency import Consistency
 from ....parser.isolation import Isolation
 from ....parser.transaction import HOLD_MS_MAX
 from ....settings import REVOCABLE_READS
 from ....tasks import Task, complete
-from ....transactions.distributed.consistent_snapshot import cut
-from ....transactions.distributed.steps import HOME, Ask, Hold
+from ....transactions.distributed.consistent_snapshot import take_consistent_snapshot
+from ....transactions.distributed.steps import HOME, PauseCommits, StepRequest
 from ....transactions.transaction import Transaction
 from ....types import quote_identifier
 from ..connections import replicas
-from ..connections.metadata_group import may_lag, transact_at_home
-from ..connections.step_requests import ask, drive
+from ..connections.metadata_group import may_lag, transact_in_metadata_group
+from ..connections.step_requests import drive, perform_step
 
 _CHECKPOINT_STEP_S = 0.1
 _TIMEOUT_S = 10.0
@@ -39,29 +39,34 @@ PAUSE_S = 0.1
 """A group's commits go on after this time if the reader does not confirm. It doubles with each attempt."""
 
 
-def reading(
+def read_sessions(
     context: Context,
     sessions: GroupSessions,
     groups: Collection[str],
-    look_at_home: Callable[[], object] | None = None,
+    snapshot_metadata_group: Callable[[], object] | None = None,
     *,
     is_large: bool = False,
     is_over_views: bool = False,
 ) -> GroupSessions:
     """Return the sessions on which a query reads `groups`: `sessions` or borrowed ones. Raises errors.Error.
 
-    `look_at_home` takes a snapshot of the metadata group, which is made consistent with the others. `is_large` allows
-    replicas to read (`connections/replicas.py`). `is_over_views` is passed to `lend`.
+    `snapshot_metadata_group` takes a snapshot of the metadata group, which is made consistent with the others.
+    `is_large` allows replicas to read (`connections/replicas.py`). `is_over_views` is passed to `lend`.
     """
-    looks = {} if look_at_home is None else {HOME: look_at_home}
-    if has_entered(context, sessions, groups):
-        if context.connections.transactions.open().isolation.sees_anew and not sessions.holds_snapshot:
-            _hold_still(sessions, looks | {one: partial(_hold_snapshot, sessions, one) for one in groups})
+    snapshotters = {} if snapshot_metadata_group is None else {HOME: snapshot_metadata_group}
+    if enlist_if_needed(context, sessions, groups):
+        if (
+            context.connections.transactions.open().isolation.has_statement_snapshots
+            and not sessions.holds_snapshot
+        ):
+            _take_snapshots(
+                sessions, snapshotters | {one: partial(_hold_snapshot, sessions, one) for one in groups}
+            )
         return sessions
     lent = sessions.lend(is_over_views=is_over_views)
     try:
-        if looks or len(groups) > 1:
-            _read_together(context, lent, groups, looks, is_large=is_large)
+        if snapshotters or len(groups) > 1:
+            _read_together(context, lent, groups, snapshotters, is_large=is_large)
         else:
             _read_apart(context, lent, groups)
     except BaseException:
@@ -74,20 +79,24 @@ def _read_together(
     context: Context,
     lent: GroupSessions,
     groups: Collection[str],
-    looks: dict[str, Callable[[], object]],
+    snapshotters: dict[str, Callable[[], object]],
     *,
     is_large: bool,
 ) -> None:
-    """Take one consistent snapshot across `groups` and `looks`. Raises errors.Error."""
-    wanted = [*looks, *groups]
-    for group, node in replicas.in_turn(context, lent, groups).items() if is_large else ():
+    """Take one consistent snapshot across `groups` and `snapshotters`. Raises errors.Error."""
+    wanted = [*snapshotters, *groups]
+    for group, node in replicas.choose_round_robin(context, lent, groups).items() if is_large else ():
         # The replica catches up before commits are paused, and once more during the pause.
         if replicas.catch_up(context, lent, group, node):
-            looks = looks | {group: partial(replicas.follow, context, lent, group, node)}
+            snapshotters = snapshotters | {group: partial(replicas.follow, context, lent, group, node)}
     try:
-        _Cutting(lent, looks).run(lambda: wanted)
+        _SnapshotDriver(lent, snapshotters).run(lambda: wanted)
     except Error as error:
-        if context.reads.consistency is not Consistency.WEAK or HOME in looks or not is_loss(error):
+        if (
+            context.reads.consistency is not Consistency.WEAK
+            or HOME in snapshotters
+            or not is_node_unavailable(error)
+        ):
             raise
         lent.roll_back()
         _read_apart(context, lent, groups)
@@ -104,7 +113,7 @@ def _read_together(
 def _read_apart(context: Context, lent: GroupSessions, groups: Collection[str]) -> None:
     """Take an independent snapshot in each group. Raises errors.Error."""
     for group in groups:
-        if replicas.read_alone(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
+        if replicas.read_from_replica(context, lent, group, partial(replicas.begin_at, lent, group)) is None:
             lent.begin(group, Isolation.REPEATABLE_READ)
 
 
@@ -112,13 +121,15 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
     """Run HOLD SNAPSHOT, so that later queries see all groups as of now. Raises errors.Error."""
     if transaction.isolation is Isolation.REPEATABLE_READ:
         sessions.roll_back()
-        settle_moment(context, transaction)
-    elif transaction.isolation.sees_anew:
-        looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
+        take_transaction_snapshot(context, transaction)
+    elif transaction.isolation.has_statement_snapshots:
+        snapshotters: dict[str, Callable[[], object]] = {
+            HOME: partial(transact_in_metadata_group, context, "HOLD SNAPSHOT")
+        }
         for group in groups_of(context):
             enter(context, sessions, transaction, group)
-            looks[group] = partial(_hold_snapshot, sessions, group)
-        _hold_still(sessions, looks)
+            snapshotters[group] = partial(_hold_snapshot, sessions, group)
+        _take_snapshots(sessions, snapshotters)
         sessions.snapshot_of = transaction
 
 
@@ -126,12 +137,12 @@ def hold_snapshot(context: Context, sessions: GroupSessions, transaction: Transa
 def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
     """Make all queries that a write runs inside the block see `groups` as of now. Raises errors.Error."""
     sessions, transaction = sessions_of(context), context.connections.transactions.current
-    if transaction is None or not transaction.isolation.sees_anew or sessions.holds_snapshot:
+    if transaction is None or not transaction.isolation.has_statement_snapshots or sessions.holds_snapshot:
         yield
         return
     for group in groups:
         enter(context, sessions, transaction, group)
-    _hold_still(sessions, {group: partial(_hold_snapshot, sessions, group) for group in groups})
+    _take_snapshots(sessions, {group: partial(_hold_snapshot, sessions, group) for group in groups})
     sessions.snapshot_of = transaction
     try:
         yield
@@ -139,39 +150,39 @@ def one_snapshot(context: Context, groups: Collection[str]) -> Iterator[None]:
         sessions.snapshot_of = None
 
 
-def _hold_still(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+def _take_snapshots(sessions: GroupSessions, snapshotters: dict[str, Callable[[], object]]) -> None:
     """Take mutually consistent snapshots for a READ COMMITTED transaction."""
-    if len(looks) < 2:
-        for look in looks.values():
+    if len(snapshotters) < 2:
+        for look in snapshotters.values():
             look()
         return
-    at_one_moment(sessions, looks)
+    snapshot_consistently(sessions, snapshotters)
 
 
-def at_one_moment(sessions: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+def snapshot_consistently(sessions: GroupSessions, snapshotters: dict[str, Callable[[], object]]) -> None:
     """Call each group's snapshot function at one consistent point, possibly more than once. Raises errors.Error."""
     holders = sessions.lend()
     try:
-        _Cutting(holders, looks).run(lambda: looks)
+        _SnapshotDriver(holders, snapshotters).run(lambda: snapshotters)
     finally:
         sessions.give_back(holders)
 
 
 def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
-    sessions.still.add(group)
+    sessions.snapshot_groups.add(group)
     sessions.execute(group, "HOLD SNAPSHOT").close()
 
 
-class _Cutting:
+class _SnapshotDriver:
     """This class drives the consistent snapshot protocol.
 
-    The `holders` sessions pause commits and get the snapshot. `looks` maps a group to a function that takes the same
-    snapshot in another session.
+    The `holders` sessions pause commits and get the snapshot. `snapshotters` maps a group to a function that takes the
+    same snapshot in another session.
     """
 
-    def __init__(self, holders: GroupSessions, looks: dict[str, Callable[[], object]]) -> None:
+    def __init__(self, holders: GroupSessions, snapshotters: dict[str, Callable[[], object]]) -> None:
         self._holders = holders
-        self._looks = looks
+        self._snapshotters = snapshotters
         self._is_lost = False
         self._slow_s: dict[str, float] = {}
         """This has the latency of each group that has answered slowly."""
@@ -185,7 +196,9 @@ class _Cutting:
                 for group in found:
                     self._holders.open(group)  # Connect before any group has paused its commits.
                 by_name = self._holders.has_legacy_nodes
-                complete(drive(cut(sorted(found), self._slow_s, by_name=by_name), self._ask))
+                complete(
+                    drive(take_consistent_snapshot(sorted(found), self._slow_s, by_name=by_name), self._ask)
+                )
             except Error as error:
                 if error.reason_code is Reason.CHECKPOINTING:
                     time.sleep(_CHECKPOINT_STEP_S)
@@ -198,35 +211,35 @@ class _Cutting:
                 self._holders.roll_back([HOME])
                 return found
 
-    def _ask(self, wanted: Ask) -> Task[object]:
-        if not isinstance(wanted, Hold):
-            return (yield from ask(self._holders, wanted))
+    def _ask(self, wanted: StepRequest) -> Task[object]:
+        if not isinstance(wanted, PauseCommits):
+            return (yield from perform_step(self._holders, wanted))
         group, began_s = wanted.group, time.monotonic()
         try:
             prepared = yield from self._holders.snapshot(group, self._pause_ms(wanted))
-            if group in self._looks:
-                self._look(group)
+            if group in self._snapshotters:
+                self._take_snapshot(group)
         finally:
             if (latency_s := time.monotonic() - began_s) > PAUSE_S / 2:
                 self._slow_s[group] = latency_s
         return prepared
 
-    def _pause_ms(self, hold: Hold) -> int:
+    def _pause_ms(self, hold: PauseCommits) -> int:
         """Return the limit on a group's pause. Only a slow group's pause must outlast the slow groups' answers."""
         if not hold.attempt:
             return 0
         slow_s = sum(self._slow_s.values()) if hold.group in self._slow_s else 0.0
         return min(round(1000 * (PAUSE_S * (1 << hold.attempt - 1) + 3 * slow_s)), HOLD_MS_MAX)
 
-    def _look(self, group: str) -> None:
+    def _take_snapshot(self, group: str) -> None:
         try:
-            self._looks[group]()
+            self._snapshotters[group]()
         except Error:
             self._is_lost = True  # The transaction may have lost its writes, so it must not continue.
             raise
 
 
-def settle_moment(context: Context, transaction: Transaction) -> None:
+def take_transaction_snapshot(context: Context, transaction: Transaction) -> None:
     """Take a REPEATABLE READ transaction's snapshot in all reachable groups. Raises errors.Error.
 
     Its future reads are unknown, and a group cannot read past versions.
@@ -234,15 +247,24 @@ def settle_moment(context: Context, transaction: Transaction) -> None:
     sessions, wanted = sessions_of(context), groups_of(context)
     if not (transaction.read_only and may_lag(context)):
         wanted.append(HOME)
-    looks: dict[str, Callable[[], object]] = {HOME: partial(transact_at_home, context, "HOLD SNAPSHOT")}
-    transaction.left_out = frozenset(wanted).difference(_begin_together(context, sessions, wanted, looks))
+    snapshotters: dict[str, Callable[[], object]] = {
+        HOME: partial(transact_in_metadata_group, context, "HOLD SNAPSHOT")
+    }
+    transaction.left_out = frozenset(wanted).difference(
+        _begin_together(context, sessions, wanted, snapshotters)
+    )
 
 
 def _begin_together(
-    context: Context, sessions: GroupSessions, wanted: Collection[str], looks: dict[str, Callable[[], object]]
+    context: Context,
+    sessions: GroupSessions,
+    wanted: Collection[str],
+    snapshotters: dict[str, Callable[[], object]],
 ) -> Collection[str]:
     """Begin the transaction on one snapshot in the reachable groups among `wanted`, and return those."""
-    seen = _Cutting(sessions, looks).run(lambda: [one for one in wanted if _is_reachable(sessions, one)])
+    seen = _SnapshotDriver(sessions, snapshotters).run(
+        lambda: [one for one in wanted if _is_reachable(sessions, one)]
+    )
     for group in sessions.begun:
         _repeat_savepoints(context, sessions, group)
     return seen
@@ -263,14 +285,14 @@ def _is_reachable(sessions: GroupSessions, group: str) -> bool:
     return True
 
 
-def has_entered(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
+def enlist_if_needed(context: Context, sessions: GroupSessions, groups: Collection[str]) -> bool:
     """Enlist `groups` if a query must read them inside the session's transaction, and return whether it must.
 
     Raises errors.Error.
     """
     transaction = context.connections.transactions.current
     if transaction is None or (
-        transaction.isolation.sees_anew
+        transaction.isolation.has_statement_snapshots
         and not (sessions.changed or sessions.reads_to_write or sessions.holds_snapshot)
     ):
         return False
@@ -283,9 +305,9 @@ def has_entered(context: Context, sessions: GroupSessions, groups: Collection[st
 
 def enter(context: Context, sessions: GroupSessions, transaction: Transaction, group: str) -> None:
     """Open the session's transaction in a group, unless it is open already. Raises errors.Error."""
-    _tell_privileges(context, sessions, transaction)
-    if group in sessions.still and not sessions.holds_snapshot:
-        sessions.still.discard(group)
+    _forward_privileges(context, sessions, transaction)
+    if group in sessions.snapshot_groups and not sessions.holds_snapshot:
+        sessions.snapshot_groups.discard(group)
         sessions.execute(group, "HOLD SNAPSHOT OFF").close()
     if group in sessions.begun:
         return
@@ -299,10 +321,10 @@ def enter(context: Context, sessions: GroupSessions, transaction: Transaction, g
         _begin_together(context, sessions, groups_of(context), {})
     if group not in sessions.begun:
         sessions.open(group)  # This raises a better error if the group is still unreachable.
-        raise left_out(group)
+        raise no_snapshot_error(group)
 
 
-def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
+def _forward_privileges(context: Context, sessions: GroupSessions, transaction: Transaction) -> None:
     """Inform the groups, which know no users, whether the statement read-locks data that its user may not write."""
     locked = sessions.planned.tables if transaction.isolation is Isolation.SERIALIZABLE else []
     may_write = partial(context.gateway.access.may_write, context.client)
@@ -311,7 +333,7 @@ def _tell_privileges(context: Context, sessions: GroupSessions, transaction: Tra
         sessions.own_settings[REVOCABLE_READS] = (f"SET {REVOCABLE_READS} = {is_reader}", None)
 
 
-def left_out(group: str) -> SerializationError:
+def no_snapshot_error(group: str) -> SerializationError:
     """Return the error for a REPEATABLE READ transaction that has no snapshot of a group or of HOME."""
     name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
     return SerializationError(

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from ....executor.context import Context
     from ....gateway.gateway import Gateway
 
-_PATIENCE_S = 1.0
+_DETECTION_DELAY_S = 1.0
 """Deadlock detection starts only after a statement has run for this long."""
 _NEVER = datetime.min.replace(tzinfo=UTC)
 """A session without a transaction is never the victim."""
@@ -43,7 +43,7 @@ _WAITS = (
 
 
 @dataclass(slots=True)
-class Waiting:
+class SessionWaits:
     """This is one session's node in the wait-for graph.
 
     `since` is the start of its oldest transaction, if any. `transactions` holds its (waiter, blocker) pairs.
@@ -61,9 +61,9 @@ def end_deadlocks(context: Context) -> int:
     # DDL has a transaction, too.
     in_transaction = {one.session for one in list(gateway.transactions.active.values())}
     running = {
-        _who(gateway, here, member.name, member.client.application): member
+        _session_label(gateway, here, member.name, member.client.application): member
         for member in gateway.sessions.members()
-        if member.is_running and member.name in in_transaction and now - member.since > _PATIENCE_S
+        if member.is_running and member.name in in_transaction and now - member.since > _DETECTION_DELAY_S
     }
     if not running or not any(_has_waiters(context, group) for group in groups_of(context)):
         return 0
@@ -99,22 +99,22 @@ def _has_waiters(context: Context, group: str) -> bool:
     return False
 
 
-def _waits(context: Context) -> dict[str, Waiting]:
+def _waits(context: Context) -> dict[str, SessionWaits]:
     """Return the wait-for graph of all nodes' sessions, by label. Unreachable groups are left out."""
-    found: dict[str, Waiting] = {}
+    found: dict[str, SessionWaits] = {}
     for group in (HOME, *groups_of(context)):
         with suppress(Error):
             rows = sessions_of(context).execute(group, _WAITS).fetchall()
             primary = _primary(context.gateway)
             who = {  # An advisory lock is owned by a session, all others by a transaction.
-                str(owner): _who(context.gateway, primary, session, application or "")
+                str(owner): _session_label(context.gateway, primary, session, application or "")
                 if group == HOME
                 else str(application).split(" ", 1)[0]
                 for transaction, session, application, *_ in rows
                 for owner in (session, transaction or session)
             }
             for transaction, session, application, begun_at, blockers in rows:
-                one = found.setdefault(who[session], Waiting())
+                one = found.setdefault(who[session], SessionWaits())
                 if transaction is not None and not str(application).endswith(RECOVERY):
                     one.since = min(one.since or begun_at, begun_at)
                 for blocker in blockers or ():
@@ -129,23 +129,23 @@ def _primary(gateway: Gateway) -> str | None:
     return next((one.name for one in nodes if one.is_primary), None)
 
 
-def _who(gateway: Gateway, node: str | None, session: str, application: str) -> str:
+def _session_label(gateway: Gateway, node: str | None, session: str, application: str) -> str:
     """Return the label of a metadata group session, or of the originating session if it is a forwarded one."""
     given = None if gateway.cluster is None else _LABEL.match(application)
     return label(node, session) if given is None else given[0]
 
 
-def _victim(waits: Mapping[str, Waiting], start: str) -> str | None:
+def _victim(waits: Mapping[str, SessionWaits], start: str) -> str | None:
     """Return the youngest session in a shortest cycle through `start`, or None if there is no cycle."""
     came_from: dict[str, str] = {}
     reached = [start]
     for who in reached:
         for blocker in sorted(waits[who].blockers):
             if blocker == start:
-                circle = [who]
-                while circle[-1] != start:
-                    circle.append(came_from[circle[-1]])
-                return max(circle, key=lambda one: (waits[one].since or _NEVER, one))
+                cycle = [who]
+                while cycle[-1] != start:
+                    cycle.append(came_from[cycle[-1]])
+                return max(cycle, key=lambda one: (waits[one].since or _NEVER, one))
             if blocker not in came_from:
                 came_from[blocker] = who
                 reached.append(blocker)

@@ -15,13 +15,13 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from ....errors import Error
-from ....executor.queries.own_rows import changing_own
-from ....executor.remote.group_sessions import open_beside
+from ....executor.queries.own_rows import own_writes_overlay
+from ....executor.remote.group_sessions import open_metadata_session
 from ....executor.remote.read_consistency import wait_for_rows
 from ....executor.used_tables import lock_queried
-from ....gateway.connections.carrying import make_like
-from ....gateway.connections.reach import reached
-from ....gateway.connections.transport import arrived, leaving
+from ....gateway.connections.referenced_names import reachable_tables
+from ....gateway.connections.row_transfer import make_like
+from ....gateway.connections.transport import decoding_list, encoding_list
 from ....gateway.results.query_start import exactly
 from ....gateway.results.row_source import BATCH_ROWS
 from ....gateway.shards.binding import rows_name, view_name
@@ -30,11 +30,11 @@ from ....gateway.shards.stub_tables import numbered_name, with_rowid
 from ....parser.isolation import Isolation
 from ....planner.row_numbers import numbered_rows
 from ....storage import duck
-from ....storage.arriving import arriving
+from ....storage.input_stream import registered_stream
 from ....transactions.distributed.steps import HOME
 from ....types import quote_identifier
 from ...forwarding.forwarding import begin_at_primary
-from ..connections.metadata_group import is_bound_at_primary, is_primary, may_lag, transact_at_home
+from ..connections.metadata_group import is_bound_at_primary, is_primary, may_lag, transact_in_metadata_group
 from . import consistent_snapshots
 
 if TYPE_CHECKING:
@@ -54,16 +54,16 @@ _OWN_TEXTS = (
 )
 
 
-def tables_at_home(context: Context, sql: str) -> list[Table]:
+def local_tables_in(context: Context, sql: str) -> list[Table]:
     """Return the local tables that `sql` may read, also through the session's views and macros."""
     catalog = context.gateway.catalog
     if catalog.tables and (context.temporaries or context.has_own_macros):
         own = duck.rows(context.connections.gateway, _OWN_TEXTS, [context.has_own_macros])
         sql = "\n".join([sql, *(str(text) for (text,) in own)])
-    return reached(sql, catalog, catalog.ready_tables())
+    return reachable_tables(sql, catalog, catalog.ready_tables())
 
 
-def read_beside(
+def read_with_local_tables(
     context: Context,
     sessions: GroupSessions,
     groups: Collection[str],
@@ -74,26 +74,30 @@ def read_beside(
 ) -> Result:
     """Start a query that reads both `groups` and local data. Raises errors.Error.
 
-    `start` starts the query on the sessions from `consistent_snapshots.reading`, with substitutes for subqueries in its
-    text. It must give the sessions back and end the gateway's snapshot. `is_over_views` is passed to
+    `start` starts the query on the sessions from `consistent_snapshots.read_sessions`, with substitutes for subqueries
+    in its text. It must give the sessions back and end the gateway's snapshot. `is_over_views` is passed to
     `GroupSessions.lend`.
     """
-    transactions, tables = context.connections.transactions, tables_at_home(context, sql)
+    transactions, tables = context.connections.transactions, local_tables_in(context, sql)
     transaction = transactions.explicit
-    sees_anew = transaction is None or (transaction.isolation.sees_anew and not sessions.holds_snapshot)
+    has_statement_snapshots = transaction is None or (
+        transaction.isolation.has_statement_snapshots and not sessions.holds_snapshot
+    )
     # Each node numbers rows in its own way, and a write by rowid goes by the primary's numbers.
     needs_primary = not is_primary(context) and bool(_rowid_scans(tables, sql))
     if transaction is not None and tables:
         _enter(context, transaction, tables, sql)
-    reading = partial(consistent_snapshots.reading, context, sessions, groups, is_over_views=is_over_views)
+    reading = partial(
+        consistent_snapshots.read_sessions, context, sessions, groups, is_over_views=is_over_views
+    )
     fetches = needs_primary or is_bound_at_primary(context)
     if tables and (fetches or (transaction is not None and transactions.writers())):
-        with _own_snapshot(context, fetches, sees_anew) as (primary, hold):
+        with _own_snapshot(context, fetches, has_statement_snapshots) as (primary, hold):
             read_by = reading(hold)
             return _read_own(context, sessions, read_by, primary, sql, start)
-    look = partial(_look, context)
+    look = partial(_take_snapshot, context)
     try:
-        if tables and sees_anew and not may_lag(context):
+        if tables and has_statement_snapshots and not may_lag(context):
             wait_for_rows(context)  # Do most of the waiting before commits are paused.
             return start(reading(look), {})
         look()
@@ -103,7 +107,7 @@ def read_beside(
         raise
 
 
-def _look(context: Context) -> None:
+def _take_snapshot(context: Context) -> None:
     """Take a snapshot of the latest commits on the gateway connection."""
     wait_for_rows(context)
     context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
@@ -113,7 +117,7 @@ def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], 
     """Prepare the session's transaction to read these local tables. Raises errors.Error."""
     transactions, cluster = context.connections.transactions, context.gateway.cluster
     if HOME in (transaction.left_out or ()):
-        raise consistent_snapshots.left_out(HOME)
+        raise consistent_snapshots.no_snapshot_error(HOME)
     is_serializable = transaction.isolation is Isolation.SERIALIZABLE
     if cluster is None or (cluster.is_primary and context.at_primary.is_idle):
         transactions.snapshots.catch_up()
@@ -135,24 +139,27 @@ def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
 
 @contextmanager
 def _own_snapshot(
-    context: Context, fetches: bool, sees_anew: bool
+    context: Context, fetches: bool, has_statement_snapshots: bool
 ) -> Iterator[tuple[PrimarySession | None, Callable[[], object] | None]]:
     """Yield the session to fetch local tables from and a function that takes their snapshot; either may be None.
 
     If the block fails, so does the transaction, and its end or ROLLBACK TO releases the snapshot.
     """
     if fetches and context.at_primary.transaction is None:
-        if not sees_anew:  # A read-only transaction has its snapshot on this replica alone.
+        if not has_statement_snapshots:  # A read-only transaction has its snapshot on this replica alone.
             context.connections.transactions.open().check_may_write("a query that reads rowid")
-        with closing(open_beside(context, context.at_primary.failover_timeout_s)) as own:
+        with closing(open_metadata_session(context, context.at_primary.failover_timeout_s)) as own:
             own.execute("BEGIN ISOLATION LEVEL REPEATABLE READ").close()
             yield own, lambda: own.execute("HOLD SNAPSHOT").close()
         return
     cluster = context.gateway.cluster
     primary = context.at_primary.open(context, cluster) if fetches and cluster is not None else None
-    yield primary, partial(transact_at_home, context, "HOLD SNAPSHOT") if sees_anew else None
-    if sees_anew:
-        transact_at_home(context, "HOLD SNAPSHOT OFF")
+    yield (
+        primary,
+        partial(transact_in_metadata_group, context, "HOLD SNAPSHOT") if has_statement_snapshots else None,
+    )
+    if has_statement_snapshots:
+        transact_in_metadata_group(context, "HOLD SNAPSHOT OFF")
 
 
 def _read_own(
@@ -164,13 +171,13 @@ def _read_own(
     start: _Start,
 ) -> Result:
     """Run a query to its end over temporary copies: of the primary's tables, or of the shards that were written."""
-    transactions, tables = context.connections.transactions, tables_at_home(context, sql)
+    transactions, tables = context.connections.transactions, local_tables_in(context, sql)
     scans = _rowid_scans(tables, sql).items()
     with ExitStack() as copies:
         try:
             if primary is None:
-                copies.enter_context(changing_own(context))
-                transactions.show_own(sql)
+                copies.enter_context(own_writes_overlay(context))
+                transactions.overlay_own_writes(sql)
                 substitutes = {scan: numbered_rows(one, transactions.numbered) for scan, one in scans}
             else:
                 fetch = partial(_fetch, context.connections.gateway, primary, copies)
@@ -201,13 +208,13 @@ def _fetch(
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     make_like(connection, copy, f"SELECT {columns} FROM {like}")
     copies.callback(_drop, connection, copy)
-    result = primary.execute(f"SELECT {leaving(table.columns)} FROM {user_table(table)}", arrow=exactly)
+    result = primary.execute(f"SELECT {encoding_list(table.columns)} FROM {user_table(table)}", arrow=exactly)
     with (
         closing(result),
         result.fetch_record_batch() as rows,
-        arriving(connection, _FETCHED, rows.schema, rows),
+        registered_stream(connection, _FETCHED, rows.schema, rows),
     ):
-        source = f"SELECT {arrived(table.columns, {})} FROM {quote_identifier(_FETCHED)}"
+        source = f"SELECT {decoding_list(table.columns, {})} FROM {quote_identifier(_FETCHED)}"
         duck.execute(connection, f"INSERT INTO {copy} {source}")
     return copy
 

@@ -31,10 +31,10 @@ from ....tasks import BLOCKING, Task, complete
 from ....transactions.distributed.names import PREFIX, others_of, public_name
 from ....transactions.distributed.steps import HOME
 from ....transactions.transaction import State
-from ..connections.metadata_group import transact_at_home
+from ..connections.metadata_group import transact_in_metadata_group
 from .commit_driver import commit_groups, end_prepared_groups, prepare_groups
-from .consistent_snapshots import hold_snapshot, left_out, settle_moment
-from .local_tables import tables_at_home
+from .consistent_snapshots import hold_snapshot, no_snapshot_error, take_transaction_snapshot
+from .local_tables import local_tables_in
 
 if TYPE_CHECKING:
     from ....executor.context import Context
@@ -98,16 +98,16 @@ def transact(context: Context, statement: Statement) -> Result:
             if is_on and sessions.changed and transaction.isolation is Isolation.REPEATABLE_READ:
                 raise snapshot_under_locks()
             sessions.snapshot_of = None
-            result = transact_at_home(context, statement.text)
+            result = transact_in_metadata_group(context, statement.text)
             if is_on:
                 hold_snapshot(context, sessions, transaction)
             return result
-    return transact_at_home(context, statement.text)
+    return transact_in_metadata_group(context, statement.text)
 
 
 def _savepoint(context: Context, sessions: GroupSessions, transaction: Transaction, sql: str) -> Result:
     """Run a savepoint statement everywhere. A group that joined late has already received the earlier savepoints."""
-    snapshot, result = transaction.snapshot, transact_at_home(context, sql)
+    snapshot, result = transaction.snapshot, transact_in_metadata_group(context, sql)
     if transaction.snapshot != snapshot:
         context.at_primary.has_only_read = False  # Only the primary knows which tables differ in the new one.
     for group in sorted(sessions.begun):
@@ -135,7 +135,7 @@ def _end(context: Context, sessions: GroupSessions, transaction: Transaction, en
         transaction.committed = False  # It may have been prepared.
         raise
     # The remaining parts have only read, so how they end cannot change the outcome.
-    with interruption.undisturbed():
+    with interruption.uninterruptible():
         context.at_primary.roll_back(context)
         with suppress(Error):
             own.commit()
@@ -153,9 +153,9 @@ def _check_name(name: str) -> None:
 def before_statement(context: Context, transaction: Transaction, statement: Statement) -> None:
     """Take or check a REPEATABLE READ transaction's snapshot before any statement runs. Raises errors.Error."""
     if transaction.left_out is None:
-        settle_moment(context, transaction)
-    if HOME in (transaction.left_out or ()) and tables_at_home(context, statement.text):
-        raise left_out(HOME)
+        take_transaction_snapshot(context, transaction)
+    if HOME in (transaction.left_out or ()) and local_tables_in(context, statement.text):
+        raise no_snapshot_error(HOME)
 
 
 def after_failure(context: Context) -> None:

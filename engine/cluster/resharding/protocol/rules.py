@@ -46,7 +46,7 @@ FEW_KEYS = 64
 """This many keys are always few enough to copy while the tables are fenced."""
 KEYS_AT_ONCE = 8192
 WHOLE_HASH = 64
-_LOOKED_AT = 8
+_PIECES_PER_COMPARISON = 8
 """A row-by-row comparison covers this many pieces at a time."""
 
 
@@ -134,8 +134,8 @@ def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
 def _take(move: Move) -> Steps[Written]:
     written: dict[int, frozenset[Hashable] | None] = {}
     for site in move.sources:
-        told: Written = yield Take(site)
-        for family, keys in told.items():
+        reported: Written = yield Take(site)
+        for family, keys in reported.items():
             known = written.get(family, frozenset())
             written[family] = None if keys is None or known is None else known | keys
     return written
@@ -163,13 +163,13 @@ def _compare(move: Move, scope: Scope) -> Steps[None]:
     if sum(buckets.values()) <= move.piece_rows:
         yield from _replace_buckets(move, replace(scope, bits=move.bits), buckets)
         return
-    for some in _filled(buckets, _LOOKED_AT * move.piece_rows):
+    for some in _bucket_batches(buckets, _PIECES_PER_COMPARISON * move.piece_rows):
         rows: Mapping[int, int] = yield Compare(replace(scope, bits=move.bits, hashes=some), WHOLE_HASH)
         yield from _replace_buckets(move, replace(scope, bits=WHOLE_HASH), rows)
 
 
 def _replace_buckets(move: Move, scope: Scope, buckets: Mapping[int, int]) -> Steps[None]:
-    for some in _filled(buckets, move.piece_rows):
+    for some in _bucket_batches(buckets, move.piece_rows):
         yield from _replace(move, replace(scope, hashes=some), None)
 
 
@@ -186,7 +186,7 @@ def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
     return True
 
 
-def _filled(buckets: Mapping[int, int], most_rows: int) -> Iterator[tuple[int, ...]]:
+def _bucket_batches(buckets: Mapping[int, int], most_rows: int) -> Iterator[tuple[int, ...]]:
     """Yield batches of buckets with at most `most_rows` rows each, or with a single bucket."""
     part: list[int] = []
     rows = 0

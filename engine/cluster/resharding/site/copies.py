@@ -17,10 +17,10 @@ from ....gateway.shards.names import shard_table, table_on
 from ....storage import duck, settings
 from ....storage.operations import Operation
 from ....storage.rows import ROWS_NAME, Rows, arrow_carries, arrow_rows, rows_of, without_views
-from ....transactions.prepared import ON_MOST_NODES
+from ....transactions.prepared import MAJORITY_MODE
 from ....types import quote_identifier
 from ..protocol.steps import Scope
-from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, outdated, placeless
+from .routes import KEPT_PLACE, NO_PLACE, Leg, Route, no_shard_error, outdated_task_error
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Mapping
@@ -103,7 +103,7 @@ class Copies:
                 part, row, end = (part, last, end) if last < end else (part + 1, 0, -1)
                 if not rows:
                     break
-            pieces = self._pieces(connection, number, self._travelling(leg, sources, "true"))
+            pieces = self._pieces(connection, number, self._moving_rows_sql(leg, sources, "true"))
         return Cursor(part, row, end), pieces
 
     def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
@@ -117,7 +117,9 @@ class Copies:
                 wheres = dict.fromkeys(range(len(table.placements)), "true") if routed is None else routed
                 sources = [(shard, shard_table(table, shard), where) for shard, where in wheres.items()]
                 if sources:
-                    rows = self._travelling(leg, sources, leg.within(scope) if routed is None else "true")
+                    rows = self._moving_rows_sql(
+                        leg, sources, leg.within(scope) if routed is None else "true"
+                    )
                     pieces += self._pieces(connection, number, rows + limit)
         return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
 
@@ -127,13 +129,13 @@ class Copies:
         for number in self._route.families[scope.family]:
             leg = self._route.legs[number]
             if of_shadows:
-                rows = self._arrived(leg, scope)
+                rows = self._shadow_rows_sql(leg, scope)
             else:
                 table = self._live[number]
                 sources = [
                     (shard, shard_table(table, shard), "true") for shard in range(len(table.placements))
                 ]
-                rows = self._travelling(leg, sources, leg.within(scope))
+                rows = self._moving_rows_sql(leg, sources, leg.within(scope))
             selects.append(f"SELECT {leg.bucket_sql(bits)} AS bucket, {leg.digest_sql} AS digest {rows}")
         total = f"(system.main.sum(digest) & {(1 << 64) - 1})::UBIGINT"
         query = f"SELECT bucket, count(*) AS rows, {total} AS digest FROM ({' UNION ALL '.join(selects)}) GROUP BY 1"
@@ -153,20 +155,20 @@ class Copies:
         for number in sorted({piece.leg for piece in pieces}):
             self._commit([], [piece for piece in pieces if piece.leg == number])
 
-    def _travelling(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
+    def _moving_rows_sql(self, leg: Leg, sources: Sequence[tuple[int, str, str]], where: str) -> str:
         """Return FROM and WHERE for the rows that must move. `sources` holds (shard, relation, condition) triples.
 
         Common conditions appear only once, or DuckDB would take longer to parse the query than to run it.
         """
-        is_dealt = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
-        listed = _listed(leg) + ", rowid" * is_dealt
+        needs_rowid = "rowid" in leg.place_sql + leg.shard_sql and "rowid" not in map(str.lower, leg.stored)
+        listed = _listed(leg) + ", rowid" * needs_rowid
         selects = (
             f"SELECT {listed}, {self._route.stays_sql(shard)} FROM {name} WHERE {own}"
             for shard, name, own in sources
         )
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
 
-    def _arrived(self, leg: Leg, scope: Scope) -> str:
+    def _shadow_rows_sql(self, leg: Leg, scope: Scope) -> str:
         """Return FROM and WHERE for a scope's rows in a shadow, with the number of their file."""
         selects = (
             f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
@@ -174,7 +176,7 @@ class Copies:
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
 
     def _pieces(self, connection: duck.Connection, number: int, rows: str) -> list[Piece]:
-        """Read `rows` (from `_travelling`) into pieces. Raises errors.Error for a row that cannot move."""
+        """Read `rows` (from `_moving_rows_sql`) into pieces. Raises errors.Error for a row that cannot move."""
         leg = self._route.legs[number]
         query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
         pieces: list[Piece] = []
@@ -210,7 +212,9 @@ class Copies:
         same = " AND ".join(f"{value} {equals} {name}" for value, name in pairs)
         listed = ", ".join(f"{value} AS {name}" for value, name in pairs)
         with self._reading() as connection:
-            found = _by_cell(connection, f"SELECT DISTINCT {listed}, {SHARD} {self._arrived(leg, scope)}")
+            found = _by_cell(
+                connection, f"SELECT DISTINCT {listed}, {SHARD} {self._shadow_rows_sql(leg, scope)}"
+            )
         return [
             (
                 file,
@@ -240,7 +244,7 @@ class Copies:
     def _reading(self) -> Iterator[duck.Connection]:
         """Yield a connection with a consistent snapshot of all commits."""
         with self._context.connections.reader(None) as connection:
-            settings.settle(connection)
+            settings.apply_baseline(connection)
             # This version has no string or binary views, which Arrow cannot filter inside lists, structs or JSON.
             duck.execute(connection, "SET SESSION arrow_output_version = '1.0'")
             self._context.connections.snapshots.begin_snapshot(connection)
@@ -257,7 +261,7 @@ def writing(
     """Yield writers whose commit survives any failover. `check` is called once `tables` are locked against DDL."""
     transactions = context.connections.transactions
     with transactions.changing("") as transaction:
-        transaction.modes.add(ON_MOST_NODES)
+        transaction.modes.add(MAJORITY_MODE)
         transaction.is_counted = False
         transaction.is_decided = True  # No query sees these writes, so snapshots need not pause them.
         if check is not None:
@@ -291,9 +295,9 @@ def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.Recor
 
 def _check_cell(leg: Leg, cell: int) -> None:
     if cell == KEPT_PLACE:
-        raise outdated("found rows to move that were expected to stay in place")
+        raise outdated_task_error("found rows to move that were expected to stay in place")
     if cell == NO_PLACE:
-        raise placeless(leg.table)
+        raise no_shard_error(leg.table)
 
 
 def _on(file: int, leg: Leg) -> str:

@@ -27,7 +27,7 @@ from ....gateway.services.access_control import EMBEDDED
 from ....gateway.shards.aggregate_states import check_has_no_states
 from ....gateway.shards.names import shard_table
 from ....lazy import dataclass
-from ....monitoring.host.cpu import ProcessorRoom
+from ....monitoring.host.cpu import CpuHeadroom
 from ....storage import duck, settings
 from ....storage.value_codec import read_value, write_value
 from ....transactions.locks import Mode
@@ -37,7 +37,7 @@ from ..protocol.steps import Scope
 from . import shadows
 from .copies import Copies, Cursor, Piece
 from .keys import can_be_named
-from .routes import Route, outdated
+from .routes import Route, outdated_task_error
 
 if TYPE_CHECKING:
     from ....catalog.model import Table
@@ -50,7 +50,7 @@ _AT_WORK_S = 1.0
 """A client counts as active for this long after its last statement."""
 _LEFT_BYTES = 1 << 20
 """Up to this much WAL is left for a later checkpoint, which takes at most 20 ms for it."""
-_PROCESSORS = ProcessorRoom()
+_PROCESSORS = CpuHeadroom()
 _FOR_CLIENTS = ("describe", "count", "legacy")
 """A node may send these requests to a group on behalf of a client, to plan a statement."""
 _ABOUT_ROWS = re.compile(
@@ -134,7 +134,7 @@ class Site:
 
     def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
         """Return the serialized blueprints of tables."""
-        with self._gateway.asking(about_rows=False) as connection:
+        with self._gateway.internal_connection(about_rows=False) as connection:
             tables = self._tables(names)
             for table in tables:
                 check_has_no_states(connection, table, shard_table(table, 0))
@@ -152,7 +152,7 @@ class Site:
         found = []
         statistics = self._gateway.statistics
         with self._context.connections.reader(None) as connection:
-            settings.settle(connection)
+            settings.apply_baseline(connection)
             self._gateway.transactions.show()
             for table, place_sql in zip(self._tables(names), places, strict=True):
                 for shard in range(len(table.placements)):
@@ -172,11 +172,12 @@ class Site:
         blueprints: Sequence[Any],
         is_group: bool,
     ) -> None:
-        """Create shadows from `tables` (JSON), choosing files if they have none. See `shadows.placed` for `kept`."""
+        """Create shadows from `tables` (JSON), choosing files if they have none. See `shadows.choose_files` for
+        `kept`."""
         gateway, made = self._gateway, [table_from_json(table) for table in tables]
         with shadows.changing_catalog(gateway):
             self._check_may_make()
-            files = (made[0].placements or shadows.placed(gateway.catalog, made, kept)) if made else ()
+            files = (made[0].placements or shadows.choose_files(gateway.catalog, made, kept)) if made else ()
             wanted = [
                 replace(Blueprint.unpacked(one), table=replace(table, placements=files))
                 for one, table in zip(blueprints, made, strict=False)
@@ -189,7 +190,7 @@ class Site:
         """Join a task as a retained group, whose tables are their own shadows."""
         with shadows.changing_catalog(self._gateway):
             self._check_may_make()
-            self._keep(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
+            self._save_shadow(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
 
     def claim(self, packed_route: tuple[Any, ...]) -> None:
         """Record the epoch, lift any fence, and start tracking written keys (`steps.Claim`)."""
@@ -208,7 +209,7 @@ class Site:
             # ends.
             watch = self._gateway.transactions.watches.begin(families if route.stays else {})
             self._claims[self._task] = _Claim(self._epoch, route, watch, self._versions())
-            self._keep(replace(shadow, epoch=self._epoch, is_closed=False))
+            self._save_shadow(replace(shadow, epoch=self._epoch, is_closed=False))
 
     def take(self) -> dict[int, list[Hashable] | None]:
         """Return the keys written since the previous call, by family (`steps.Take`)."""
@@ -261,13 +262,13 @@ class Site:
         with shadows.changing_catalog(self._gateway):
             if self._gateway.catalog.uncommitted is not None:
                 return "a transaction has uncommitted DDL"
-            return self._alone(timeout_s, self.close)
+            return self._run_exclusively(timeout_s, self.close)
 
     def drain(self, timeout_s: float) -> str:
         """Wait for the currently open transactions without setting a fence. The result is as for `fence`."""
-        return self._alone(timeout_s, lambda: None)
+        return self._run_exclusively(timeout_s, lambda: None)
 
-    def _alone(self, timeout_s: float, work: Callable[[], None]) -> str:
+    def _run_exclusively(self, timeout_s: float, work: Callable[[], None]) -> str:
         locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
         try:
             locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
@@ -283,7 +284,7 @@ class Site:
         """Make new statements on the tables wait."""
         with shadows.changing_catalog(self._gateway):
             self.check()
-            self._keep(replace(self._shadow(), is_closed=True))
+            self._save_shadow(replace(self._shadow(), is_closed=True))
 
     def unfence(self) -> None:
         """Lift the fence, if there is one (`steps.Unfence`)."""
@@ -291,7 +292,7 @@ class Site:
             shadow = self._shadow()
             if shadow.epoch != self._epoch:
                 raise _superseded()
-            self._keep(replace(shadow, is_closed=False))
+            self._save_shadow(replace(shadow, is_closed=False))
 
     def swap(self, switch: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
         """Swap in the shadows for the decision numbered `switch` (`steps.Swap`).
@@ -308,7 +309,7 @@ class Site:
                 self._release()
                 has_more = bool(trims) or any(table.is_reference for table in shadow.tables)
                 gateway.catalogs.publish(shadows.swapped(before, shadow, switch, is_closed=has_more))
-                shadows.show(gateway, before, shadow)
+                shadows.update_views(gateway, before, shadow)
                 if not has_more:
                     return
             elif not shadow.is_closed or shadow.epoch > self._epoch:  # This fence may belong to a reversal.
@@ -329,7 +330,7 @@ class Site:
         if claim is None or claim.epoch != self._epoch or not claim.watch.is_whole:
             raise _superseded()
         if claim.versions != self._versions():
-            raise outdated("the schema has changed")
+            raise outdated_task_error("the schema has changed")
         return claim
 
     def _check_may_make(self) -> None:
@@ -350,16 +351,16 @@ class Site:
     def _shadow(self) -> Shadow:
         shadow = self._gateway.catalog.resharding.shadow(self._task)
         if shadow is None:
-            raise outdated("its shadow tables no longer exist")
+            raise outdated_task_error("its shadow tables no longer exist")
         return shadow
 
     def _tables(self, names: Sequence[TableKey]) -> list[Table]:
         tables = [table for name in names if (table := self._gateway.catalog.table(*name)) is not None]
         if len(tables) < len(names):
-            raise outdated("a table no longer exists")
+            raise outdated_task_error("a table no longer exists")
         return tables
 
-    def _keep(self, shadow: Shadow) -> None:
+    def _save_shadow(self, shadow: Shadow) -> None:
         shadows.amend(self._gateway, lambda resharding: resharding.with_shadow(shadow))
 
     def _release(self) -> None:

@@ -4,7 +4,7 @@ A *place* is a local shard or a group of the new layout. A group shards its rows
 times the shards per place, plus its shard there.
 
 A scope selects the same rows in a table and in its shadow, at any site. Rows that differ in any bit have different
-digests, except with probability 2^-64. `planning.py` builds the route, and `copies.py` runs the SQL.
+digests, except with probability 2^-64. `planner.py` builds the route, and `copies.py` runs the SQL.
 """
 
 from __future__ import annotations
@@ -146,14 +146,14 @@ class Route:
         return cls(tuple(Leg(table_from_json(table), *rest) for table, *rest in values[0]), *values[1:])
 
 
-def outdated(why: str) -> OperationalError:
+def outdated_task_error(why: str) -> OperationalError:
     """Return the error that reports unusable shadows, after which the task is replanned."""
     return OperationalError(f"the plan of the task is out of date: {why}", sqlstate="55000").because(
         Reason.OUTDATED_TASK
     )
 
 
-def placeless(table: Table) -> NoShardError:
+def no_shard_error(table: Table) -> NoShardError:
     """Return the error for rows that have no shard in the new layout."""
     return NoShardError(
         f'table "{table.name}" has rows that do not belong to any shard of the new layout',
@@ -162,7 +162,7 @@ def placeless(table: Table) -> NoShardError:
 
 
 def is_outdated(error: Error) -> bool:
-    """Return whether an error was created by `outdated`, at any site."""
+    """Return whether an error was created by `outdated_task_error`, at any site."""
     return error.reason_code is Reason.OUTDATED_TASK
 
 

@@ -61,11 +61,11 @@ def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
     }
 
 
-def placed(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -> tuple[int, ...]:
+def choose_files(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -> tuple[int, ...]:
     """Choose the files for new shadows. `kept` maps a shadow shard to the live shard whose file it retains."""
     strategy = tables[0].strategy
     live = [found for table in tables if (found := catalog.tables.get(table.key)) is not None]
-    taken = {file for table in live for file in table.placements} | catalog.hiding_files
+    taken = {file for table in live for file in table.placements} | catalog.reference_shadow_files
     if any(table.is_reference for table in live):
         taken |= {0, *(file for table in catalog.tables.values() for file in table.placements)}
         taken |= {
@@ -130,16 +130,16 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
     return catalog.next_version().with_resharding(replace(resharding, switch=max(switch, resharding.switch)))
 
 
-def show(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
+def update_views(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
     """Update the gateway's views after the catalog from `swapped` has been published. Raises errors.Error."""
     after = gateway.catalog
     for name in shadow.names:
         if name in before.tables and name not in after.tables:
             gateway.views.hide(before.tables[name])
         if name in before.grouped and name not in after.grouped:
-            gateway.views.hide_over_groups(before.grouped[name])
+            gateway.views.drop_stub(before.grouped[name])
     gateway.views.show(*live_tables(after, shadow))
-    gateway.views.show_over_groups(after.grouped[name] for name in shadow.names if name in after.grouped)
+    gateway.views.create_stubs(after.grouped[name] for name in shadow.names if name in after.grouped)
     gateway.expression_indexes.forget()
 
 

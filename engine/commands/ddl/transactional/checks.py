@@ -18,7 +18,7 @@ from ....storage import duck
 from ....types import quote_identifier
 from ..blueprints import Blueprint
 
-_IS_WORKED_OUT = "system.main.hash({0}) = system.main.hash([{0}][1])"
+_FORCE_EVALUATION = "system.main.hash({0}) = system.main.hash([{0}][1])"
 """This is true for any value, but forces DuckDB to evaluate it."""
 
 
@@ -37,7 +37,7 @@ def failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[i
         name
         for name in blueprint.generated
         if any(
-            _fails(gateway, _IS_WORKED_OUT.format(quote_identifier(name)), home, rows_on(home))
+            _fails(gateway, _FORCE_EVALUATION.format(quote_identifier(name)), home, rows_on(home))
             for home in homes
         )
     ]
@@ -45,7 +45,7 @@ def failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[i
 
 def _fails(gateway: Gateway, check: str, home: int, rows: str) -> bool:
     condition = full_type_names(gateway, check.removeprefix("CHECK"))
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         use_shard(connection, home)
         try:
             return bool(

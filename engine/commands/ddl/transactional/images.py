@@ -4,7 +4,7 @@ An image is a blueprint plus, once the table is about to lose rows or values, a 
 an image fails if the table could not be restored from it. A copy exists on the shards before the catalog refers to it,
 and unreferenced copies are dropped when the transaction ends.
 
-`reach.py` finds the tables that a statement changes, and `rollback.py` restores them.
+`changed_tables.py` finds the tables that a statement changes, and `rollback.py` restores them.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from ....catalog.uncommitted import Image, Key, Uncommitted
 from ....errors import NotSupportedError, ProgrammingError
 from ....gateway.gateway import Gateway
 from ....gateway.names import full_type_names
-from ....gateway.shards.definitions import children_of, tables_beginning
+from ....gateway.shards.definitions import children_of, tables_with_prefix
 from ....gateway.shards.names import schema_on, table_on, use_shard
 from ....storage import duck
 from ....types import quote_identifier
@@ -75,15 +75,15 @@ def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncom
     return uncommitted.with_copy(table.key, copy)
 
 
-def is_as_taken(gateway: Gateway, image: Image, table: Table) -> bool:
+def matches_image(gateway: Gateway, image: Image, table: Table) -> bool:
     """Return whether a table still matches its image, so that it need not be restored."""
     if image.copy:
         return False
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         return blueprint_of(connection, table).statements("") == _blueprint(image).statements("")
 
 
-def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
+def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
     """Yield (shard, statement) pairs that recreate dropped tables from their images and copies."""
     blueprints = {image.key: (_blueprint(image), image.copy) for image in images}
     parents: dict[Key, set[Key]] = {
@@ -92,7 +92,7 @@ def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int
     }
     for key in TopologicalSorter(parents).static_order():
         blueprint, copy = blueprints[key]
-        blueprint = _passed_by_copy(gateway, blueprint, copy)
+        blueprint = _without_failing_checks(gateway, blueprint, copy)
         table, generated = blueprint.table, {name.lower() for name in blueprint.generated}
         names = ", ".join(
             quote_identifier(one.name) for one in table.columns if one.name.lower() not in generated
@@ -104,7 +104,7 @@ def restoring(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int
             yield from ((home, sql) for sql in (schema, create, fill, *rest))
 
 
-def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Blueprint:
+def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -> Blueprint:
     """Disable any CHECK that the copied rows now fail, as after a time zone change, since the rows matter more."""
     for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
         log.warning(
@@ -117,8 +117,8 @@ def _passed_by_copy(gateway: Gateway, blueprint: Blueprint, copy: int) -> Bluepr
 def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
     """Return (shard, statement) pairs that drop all copies that `kept` does not need."""
     needed = set() if kept is None else {f"{_COPY}{image.copy}" for image in kept.all_images()}
-    with gateway.asking(about_rows=False) as connection:
-        found = tables_beginning(connection, _SCHEMA, _COPY)
+    with gateway.internal_connection(about_rows=False) as connection:
+        found = tables_with_prefix(connection, _SCHEMA, _COPY)
     return [
         (home, f"DROP TABLE IF EXISTS {table_on(home, _SCHEMA, name)}")
         for home, name in found
@@ -128,10 +128,12 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
 
 def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
     """Return a restorable table's blueprint, and the tables linked by DuckDB's foreign keys. Raises errors.Error."""
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         blueprint = blueprint_of(connection, table)
         if table.name.lower() in blueprint.parents:
-            raise _no_way_back(table, "The table has a self-referencing foreign key that DuckDB enforces.")
+            raise _not_restorable_error(
+                table, "The table has a self-referencing foreign key that DuckDB enforces."
+            )
         if not blueprint.parents:
             _try(gateway, connection, blueprint)
         rows_on = partial(table_on, schema=table.schema, name=table.name)
@@ -139,7 +141,7 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
             *failing_checks(gateway, blueprint, rows_on),
             *failing_columns(gateway, blueprint, rows_on),
         ):
-            raise _no_way_back(table, f"Some of its rows could not be reinserted because of {what}.")
+            raise _not_restorable_error(table, f"Some of its rows could not be reinserted because of {what}.")
         names = [*blueprint.parents, *children_of(connection, table)]
     return blueprint, [one for name in names if (one := gateway.catalog.table(table.schema, name))]
 
@@ -153,12 +155,12 @@ def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) ->
         for sql in _making(gateway, blueprint, schema_on(home, _TRIAL)):
             duck.execute(connection, sql)
     except ProgrammingError as error:
-        raise _no_way_back(blueprint.table, error.message) from None
+        raise _not_restorable_error(blueprint.table, error.message) from None
     finally:
         duck.clean_up(connection, "ROLLBACK")
 
 
-def _no_way_back(table: Table, why: str) -> NotSupportedError:
+def _not_restorable_error(table: Table, why: str) -> NotSupportedError:
     return NotSupportedError(
         f'cannot run DDL in this transaction because ROLLBACK could not restore table "{table.name}"',
         sqlstate="25001",

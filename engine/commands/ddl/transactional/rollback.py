@@ -15,21 +15,21 @@ from contextlib import closing, contextmanager
 from dataclasses import replace
 
 from .... import crashpoints
-from ....catalog.model import REFERENCE_SHARD, Catalog, GroupedTable, Sequence
+from ....catalog.model import REFERENCE_SHARD, Catalog, DistributedTable, Sequence
 from ....catalog.uncommitted import Image, Key, Level, Uncommitted, is_confined, locked_names, redefined
 from ....errors import SerializationError
 from ....executor.layout_changes import MovedError
-from ....gateway.composed import Composed
+from ....gateway.catalog_sync import sync_with_catalog
+from ....gateway.composed import ComposedSql
 from ....gateway.connections import SessionConnections
 from ....gateway.gateway import Gateway
-from ....gateway.shards.definitions import last_committed, note_committed
-from ....gateway.showing import show_change
+from ....gateway.shards.definitions import last_committed, record_ddl_commit
 from ....transactions.transaction import Transaction
 from ....transactions.writer import ShardWriter
-from ..objects import finish_logs
+from ..objects import checkpoint_before_drop
 from ..shard_changes import change_shards, redo
 from ..tables import sweep, without_tables
-from .images import dropping_copies, is_as_taken, restoring, with_copy
+from .images import dropping_copies, matches_image, restore_statements, with_copy
 
 
 class CatalogUndo:
@@ -56,7 +56,7 @@ class CatalogUndo:
         """Record the commit of a transaction's DDL in `writer`, and hold the write lock while the block commits it."""
         with self._gateway.write_lock:
             uncommitted_of(self._gateway, transaction)
-            note_committed(writer, transaction.id)
+            record_ddl_commit(writer, transaction.id)
             crashpoints.reach("definitions-committing")
             yield
             crashpoints.reach("definitions-committed")
@@ -75,7 +75,7 @@ class CatalogUndo:
 
     def settle(self) -> None:
         """Commit or undo the DDL of a transaction that has ended. This does nothing on a replica or a standby."""
-        if self._is_due() and self._gateway.makes_changes:
+        if self._is_due() and self._gateway.accepts_writes:
             # A fresh context keeps a cancel from stopping this, and the statement's user from owning restored objects.
             contextvars.Context().run(self._settle)
 
@@ -114,7 +114,7 @@ def uncommitted_of(gateway: Gateway, transaction: Transaction) -> Uncommitted:
 def _is_committed(gateway: Gateway) -> bool:
     uncommitted = gateway.catalog.uncommitted
     gateway.transactions.stores[REFERENCE_SHARD].check()
-    with gateway.asking() as connection:
+    with gateway.internal_connection() as connection:
         return uncommitted is not None and last_committed(connection) == uncommitted.transaction
 
 
@@ -133,7 +133,7 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
     if gateway.catalog.pending is not None:
         before = gateway.catalog
         redo(gateway)
-        show_change(gateway, before)
+        sync_with_catalog(gateway, before)
     before = uncommitted.levels[level].before
     gateway.transactions.watches.end()  # Watches that track written keys would miss these changes.
     # As an extra level, the current schema stays locked against other sessions until it has left the gateway.
@@ -160,7 +160,7 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
         table
         for table in gateway.catalog.ready_tables()
         if before.table(*table.key) is None
-        or (table.key in images and not is_as_taken(gateway, images[table.key], table))
+        or (table.key in images and not matches_image(gateway, images[table.key], table))
     ]
     for table in changed:
         uncommitted = with_copy(gateway, uncommitted, table)
@@ -183,21 +183,21 @@ def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key
     counted = [(one, changed.get(one.key) or drawn.get(one.key, one)) for one in before.sequences]
     sequences = tuple(replace(one, reserved=far.reserved, first=far.first) for one, far in counted)
     after = replace(now, definitions=before.definitions, comments=before.comments, sequences=sequences)
-    after = replace(after, grouped=_over_groups(before, now), strays=before.strays)
+    after = replace(after, grouped=_restored_distributed_tables(before, now), strays=before.strays)
     if after == now and not changed:
         return
-    finish_logs(gateway, (one for one in now.definitions if one not in before.definitions))
+    checkpoint_before_drop(gateway, (one for one in now.definitions if one not in before.definitions))
     gateway.catalogs.publish(after.next_version())
     for sequence in changed.values():
         gateway.sequences.hide(sequence)
-    show_change(
+    sync_with_catalog(
         gateway, replace(now, sequences=tuple(one for one in now.sequences if one.key not in changed))
     )
     for sequence in changed.values():
-        gateway.sequences.pass_block(sequence)
+        gateway.sequences.skip_block(sequence)
 
 
-def _over_groups(before: Catalog, now: Catalog) -> dict[Key, GroupedTable]:
+def _restored_distributed_tables(before: Catalog, now: Catalog) -> dict[Key, DistributedTable]:
     """Return the earlier distributed tables, with new versions for changed ones so that no cached plan matches.
 
     Their groups undo their own parts.
@@ -217,13 +217,13 @@ def _restore_tables(gateway: Gateway, before: Catalog, images: list[Image]) -> N
         if now.table(*table.key) != table:
             after = after.with_table(table)
     after = replace(after.with_access(before.access.with_roles_of(now.access)), options=before.options)
-    statements: dict[int, list[Composed]] = {}
-    for home, sql in restoring(gateway, images):
-        statements.setdefault(home, []).append(Composed(((sql, None),)))
+    statements: dict[int, list[ComposedSql]] = {}
+    for home, sql in restore_statements(gateway, images):
+        statements.setdefault(home, []).append(ComposedSql(((sql, None),)))
     if statements:
         with closing(SessionConnections(gateway.instance, gateway.transactions)) as connections:
             change_shards(gateway, connections, statements, lambda _: after)
     else:
         gateway.catalogs.publish(after)
-    gateway.views.show_since(before.version)
+    gateway.views.refresh_since(before.version)
     gateway.expression_indexes.forget()

@@ -24,8 +24,8 @@ from ....gateway.gateway import Gateway
 from ....parser.classify import StatementKind
 from ....parser.statement import Statement
 from ....transactions.transaction import Transaction
+from .changed_tables import changed_by, keys_affected_by
 from .images import with_images
-from .reach import changed_by, keys_affected_by
 from .rollback import CatalogUndo, uncommitted_of
 
 
@@ -51,7 +51,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
         sequences = gateway.sequences.as_drawn() if ends_sequences else gateway.catalog.sequences
         with defining.alone(transaction), gateway.catalogs.watched(partial(_with_lost, gateway, sequences)):
             yield
-    context.connections.snapshots.take_anew(transaction)
+    context.connections.snapshots.retake(transaction)
 
 
 def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
@@ -91,13 +91,13 @@ def _with_lost(gateway: Gateway, sequences: Sequence[model.Sequence], after: Cat
     gone = [table for table in before.ready_tables() if after.table(*table.key) is None]
     uncommitted = with_images(gateway, before.uncommitted, gone, with_rows=True)
     level, now = uncommitted.levels[-1], {one.key: one for one in after.sequences}
-    changed = {one.key for one in before.sequences if not _counts_on(one, now.get(one.key))}
+    changed = {one.key for one in before.sequences if not _is_unchanged(one, now.get(one.key))}
     changed -= {one.key for one in level.sequences}
     kept = (*level.sequences, *(one for one in sequences if one.key in changed))
     return replace(after, uncommitted=uncommitted.with_last(replace(level, sequences=kept)))
 
 
-def _counts_on(before: model.Sequence, after: model.Sequence | None) -> bool:
+def _is_unchanged(before: model.Sequence, after: model.Sequence | None) -> bool:
     """Return whether a sequence is unchanged, apart from its owner."""
     return after is not None and (after.sql, after.reserved, after.first) == (
         before.sql,

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
 
-from ....gateway.constraints.enforced_keys import FEW, Link, Value, shard_key_of
-from ....gateway.constraints.finder import Finder, asking, shards_of
+from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, Value, shard_key_of
+from ....gateway.constraints.finder import Finder, scans_for, shards_of
 from ....lazy import dataclass
 from ....parser.statement import Statement
 from ....types import Parameters, quote_identifier
@@ -24,7 +24,7 @@ _OLD = '"duckraft referred"'
 class Action:
     """An `Action` applies a foreign key's `verb`. `values` maps old parent keys to new ones, or to None if deleted."""
 
-    link: Link
+    link: BoundForeignKey
     verb: str
     values: Mapping[Value, tuple[str | None, ...] | None]
 
@@ -36,17 +36,17 @@ class Action:
         `targets` returns what a statement locks. Raises errors.Error.
         """
         table = self.link.child.table
-        if len(self.values) > FEW:
-            return self._written(None)
+        if len(self.values) > MAX_LISTED_VALUES:
+            return self._build_statement(None)
         locked: set[Value] = set()
         while (rows := self._referring(finder)) and not rows <= locked:
             if not table.shard_key or len(rows) > MOST_KEYS or any(None in row for row in rows):
-                return self._written(None)
+                return self._build_statement(None)
             # Until the rows are locked, other transactions may move the references to other rows.
             locked |= rows
-            for target in targets(*self._written(locked)):
+            for target in targets(*self._build_statement(locked)):
                 finder.participant(target.table).lock(target)
-        return self._written(rows) if rows else None
+        return self._build_statement(rows) if rows else None
 
     def _referring(self, finder: Finder) -> set[Value]:
         """Return the shard keys of the referencing rows. A result larger than `MOST_KEYS` may be incomplete."""
@@ -54,14 +54,14 @@ class Action:
         texts = shard_key_of(child.table).texts or ("''",)
         parameters: list[object] = []
         condition = f"{child.among(self.values, parameters)} LIMIT {MOST_KEYS + 1}"
-        queries = asking(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
+        queries = scans_for(shards_of(child, self.values), f"DISTINCT {', '.join(texts)}", condition)
         return set(finder.rows(child.table, queries, parameters))
 
-    def _written(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
+    def _build_statement(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
         """Build the statement. `rows` has the shard keys of all affected rows, or is None if they are unknown."""
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
-        is_few = len(self.values) <= FEW
+        is_few = len(self.values) <= MAX_LISTED_VALUES
         source, condition, news = self._listed(parameters) if is_few else self._joined(parameters)
         if rows is not None:
             condition += f" AND {shard_key_of(table).among(rows, parameters)}"

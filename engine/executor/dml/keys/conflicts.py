@@ -14,16 +14,16 @@ from dataclasses import replace
 
 from ....catalog.model import Table, UniqueKey
 from ....errors import ProgrammingError
-from ....gateway.composed import Composed
+from ....gateway.composed import ComposedSql
 from ....gateway.connections import SessionConnections
-from ....gateway.constraints.enforced_keys import KeptKeys, Key, key_of, unique_of
+from ....gateway.constraints.enforced_keys import EnforcedKeys, Key, bind_unique_key, key_of
 from ....gateway.constraints.finder import numbered
 from ....gateway.gateway import Gateway
 from ....gateway.participants.interface import Participant
 from ....gateway.participants.unique_checks import keys_on_shards
 from ....gateway.participants.upserts import WHOLE_ROW
 from ....gateway.shards.binding import view_name
-from ....gateway.shards.definitions import Constraint, constraint_called
+from ....gateway.shards.definitions import Constraint, find_constraint
 from ....gateway.shards.names import user_table
 from ....gateway.shards.stub_tables import empty_table
 from ....parser.constraints import IndexClause, index_clause
@@ -40,14 +40,14 @@ _CASTS_TO_TEXT = [
 ]
 
 
-def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
+def arbiter_keys(gateway: Gateway, table: Table, parts: InsertParts) -> Sequence[Key]:
     """Return an INSERT's arbiter keys if duckraft enforces one, or if one is given by name or expression.
 
     Otherwise the result is empty. Raises ProgrammingError.
     """
     if not parts.resolves or not (table.global_keys or _NOT_ONLY_COLUMNS.search(parts.tail)):
         return ()
-    uniques = gateway.shared(KeptKeys).of(table).uniques
+    uniques = gateway.shared(EnforcedKeys).of(table).uniques
     lexemes = significant(parts.tail)
     words = [lexeme.upper for lexeme in lexemes]
     named = lexemes[2 : words.index("DO")] if words[:1] == ["ON"] and "DO" in words else []
@@ -57,7 +57,9 @@ def kept_conflict(gateway: Gateway, table: Table, parts: InsertParts) -> Sequenc
             return [_key_called(gateway, table, named[2].identifier)]
     elif named:
         target = index_clause(parts.tail, named)
-        found = [one for one in uniques if target is not None and _is_meant(table, one.definition, target)]
+        found = [
+            one for one in uniques if target is not None and _matches_target(table, one.definition, target)
+        ]
         if not found and target is not None and not all(target.columns):
             return [_indexed_key(gateway, table, target)]
         found = sorted(found, key=lambda one: (one.definition.deferrable, bool(one.definition.condition)))[:1]
@@ -89,7 +91,7 @@ def as_bindable(gateway: Gateway, sql: str) -> str:
     """
     parts = parse_insert(sql) if "INSERT" in sql.upper() else None
     table = None if parts is None or not parts.resolves else gateway.find_placed(parts.name)
-    if parts is None or table is None or not (kept_conflict(gateway, table, parts) or table.local_keys):
+    if parts is None or table is None or not (arbiter_keys(gateway, table, parts) or table.local_keys):
         return sql
     name = empty_table(table) if table.is_distributed else user_table(table)
     target = f"{name} AS {quote_identifier(parts.alias or table.name)}"
@@ -121,7 +123,7 @@ def without_conflicts(
             same = " AND ".join(f"new.v{at} = old.v{at}" for at in range(len(key.texts)))
             old = f"SELECT {numbered(key.texts)} FROM {table}"
             taken = f"SELECT number FROM {numbers} AS new JOIN ({old}) AS old ON {same}"
-            with participant.reading(Composed(((taken, None),)), None, table) as source:
+            with participant.reading(ComposedSql(((taken, None),)), None, table) as source:
                 duck.execute(connection, f"DELETE FROM {rows} WHERE rowid IN ({source.sql})")
     keep_first(connection, keys, rows)
     return replace(parts, verb="INSERT INTO", tail=_returning(parts))
@@ -157,8 +159,8 @@ def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
         (one for one in table.local_keys if one.name.lower() == name.lower()), None
     )
     if found is None:
-        with gateway.asking(about_rows=False) as connection:
-            found = constraint_called(connection, table, name)
+        with gateway.internal_connection(about_rows=False) as connection:
+            found = find_constraint(connection, table, name)
     if found is None or found.kind not in ("PRIMARY KEY", "UNIQUE"):
         raise ProgrammingError(f'table "{table.name}" has no unique constraint "{name}"', sqlstate="42704")
     return key_of(gateway, table, found.columns)
@@ -167,8 +169,8 @@ def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
 def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
     """Return the local key on expressions that a target names. Raises ProgrammingError."""
     for key in keys_on_shards(gateway, table):
-        if _is_meant(table, key, target):
-            return unique_of(gateway, table, key).key
+        if _matches_target(table, key, target):
+            return bind_unique_key(gateway, table, key).key
     raise ProgrammingError(
         "there is no unique or exclusion constraint matching the ON CONFLICT specification",
         sqlstate="42P10",
@@ -176,7 +178,7 @@ def _indexed_key(gateway: Gateway, table: Table, target: IndexClause) -> Key:
     )
 
 
-def _is_meant(table: Table, key: UniqueKey, target: IndexClause) -> bool:
+def _matches_target(table: Table, key: UniqueKey, target: IndexClause) -> bool:
     """Return whether an ON CONFLICT target matches a key, including the condition of a partial key."""
     if key.condition and _bare(table, key.condition) != _bare(table, target.condition):
         return False

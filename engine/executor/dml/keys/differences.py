@@ -16,7 +16,7 @@ from typing import Any
 from ....catalog.model import Table
 from ....errors import DataError
 from ....gateway.connections.locked_rows import PinnedKey
-from ....gateway.constraints.enforced_keys import FEW, Key, Value
+from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, Key, Value
 from ....gateway.constraints.finder import Finder, numbered
 from ....gateway.participants.interface import Scan, Scans
 from ....sharding.keys import types_of
@@ -26,7 +26,7 @@ from ..write_target import WriteTarget
 Placed = tuple[int, Value]
 """This type pairs a shard of the table with the key value of a row on it."""
 
-_MOST_READ = 4 * FEW
+_MOST_READ = 4 * MAX_LISTED_VALUES
 """Up to this many rows are compared in Python."""
 
 
@@ -61,7 +61,7 @@ class Difference:
         self._before = [] if only_inserts else self._read(self._queries)
         self._after: list[tuple[Any, ...]] | None = None
         if self._before is None:
-            self._gathering = stack.enter_context(finder.gathering())
+            self._gathering = stack.enter_context(finder.workspace())
             self._relations = [self._gathering.relation(table, self._queries, is_kept=True)]
 
     def finish(self, rows: int) -> None:
@@ -77,24 +77,31 @@ class Difference:
             self._after = self._read(self._queries)
 
     def come(self, key: Key) -> tuple[Placed, ...] | None:
-        """Return the added values, once per row, or None if there are more than `FEW`."""
+        """Return the added values, once per row, or None if there are more than `MAX_LISTED_VALUES`."""
         if self._before is None:
-            found = self._except(key, *reversed(self._relations), limit=FEW + 1)
+            found = self._except(key, *reversed(self._relations), limit=MAX_LISTED_VALUES + 1)
         elif self._after is None:
             return None
         else:
             found = list((self._counted(key, self._after) - self._counted(key, self._before)).elements())
-        return tuple(found) if len(found) <= FEW else None
+        return tuple(found) if len(found) <= MAX_LISTED_VALUES else None
 
     def gone(self, key: Key, *, are_all_wanted: bool) -> frozenset[Value] | None:
-        """Return the values that left their shard, or None if there are more than `FEW` and not all are wanted."""
+        """Return the values that left their shard, or None if there are more than `MAX_LISTED_VALUES` and not all are
+        wanted."""
         if self._before is None:
-            found = self._except(key, *self._relations, limit=None if are_all_wanted else FEW + 1)
+            found = self._except(
+                key, *self._relations, limit=None if are_all_wanted else MAX_LISTED_VALUES + 1
+            )
         elif self._after is None:  # The statement also inserted, so any value may be gone.
             found = list(self._counted(key, self._before))
         else:
             found = list(self._counted(key, self._before) - self._counted(key, self._after))
-        return frozenset(value for _, value in found) if are_all_wanted or len(found) <= FEW else None
+        return (
+            frozenset(value for _, value in found)
+            if are_all_wanted or len(found) <= MAX_LISTED_VALUES
+            else None
+        )
 
     def _read(self, scans: Scans) -> list[tuple[Any, ...]] | None:
         """Return the rows of the scans, or None if there are too many."""

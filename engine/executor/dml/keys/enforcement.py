@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from functools import partial
 
-from ....gateway.connections.key_checking import Work
+from ....gateway.connections.deferred_checks import PendingKeyWork
 from ....gateway.connections.transactions import SessionTransactions
-from ....gateway.constraints.checks import LinkCheck, UniqueCheck
-from ....gateway.constraints.enforced_keys import FEW, Link, RowChange, TableKeys
+from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
+from ....gateway.constraints.enforced_keys import MAX_LISTED_VALUES, BoundForeignKey, RowChange, TableKeys
 from ....gateway.constraints.finder import Finder
 from ....gateway.results.result import Result
 from ....parser.statement import Statement
@@ -27,12 +27,12 @@ from ..targets import WriteTargets
 from ..write_target import WriteTarget
 from .actions import Action
 from .differences import Difference
-from .renewals import Renewals
+from .key_updates import KeyUpdates
 
 Change = Callable[[Context, Statement, Parameters], Result]
 
 
-def keeping(
+def enforce_constraints(
     context: Context, targets: Sequence[WriteTarget], run: Callable[[], Result], change: Change
 ) -> Result:
     """Call `run`, which writes the locked `targets`, enforce their constraints, and return its result.
@@ -44,12 +44,14 @@ def keeping(
         return run()
     # The checks of a load restart no writer, so its rows need not be kept for that.
     is_load = all(target.change.only_inserts and target.keys is None for target in breaking)
-    with working(context.connections.transactions, has_several=not is_load) as work:
-        return _Keeper(context, change, work).run(breaking, run)
+    with constraint_scope(context.connections.transactions, has_several=not is_load) as work:
+        return _Enforcer(context, change, work).run(breaking, run)
 
 
 @contextmanager
-def working(transactions: SessionTransactions, *, has_several: bool = True) -> Iterator[Work]:
+def constraint_scope(
+    transactions: SessionTransactions, *, has_several: bool = True
+) -> Iterator[PendingKeyWork]:
     """Yield the queue of actions and checks, which run when the outermost statement ends.
 
     `has_several` lets several statements share an implicit transaction.
@@ -59,7 +61,7 @@ def working(transactions: SessionTransactions, *, has_several: bool = True) -> I
         yield keys.work
         return
     transaction = transactions.open()
-    is_implicit, work = transaction.implicit, Work()
+    is_implicit, work = transaction.implicit, PendingKeyWork()
     keys.work, transaction.implicit = work, is_implicit and not has_several
     try:
         yield work
@@ -75,10 +77,10 @@ def working(transactions: SessionTransactions, *, has_several: bool = True) -> I
             keys.clear()
 
 
-class _Keeper:
-    """A `_Keeper` runs one statement, and queues the actions and checks that it requires."""
+class _Enforcer:
+    """A `_Enforcer` runs one statement, and queues the actions and checks that it requires."""
 
-    def __init__(self, context: Context, change: Change, work: Work) -> None:
+    def __init__(self, context: Context, change: Change, work: PendingKeyWork) -> None:
         self._context = context
         self._change = change
         self._work = work
@@ -90,28 +92,28 @@ class _Keeper:
         if change.empties:
             result = run()
             links = [link for one in targets for link in one.breaks.children if result.rowcount]
-            self._work.checks += [LinkCheck(self._finder, link, None, are_gone=True) for link in links]
+            self._work.checks += [ForeignKeyCheck(self._finder, link, None, are_gone=True) for link in links]
             return result
         connections = self._context.connections
-        renewals = Renewals([link for link in breaks.children if _needs_renewals(link, change)])
+        updates = KeyUpdates([link for link in breaks.children if _needs_key_updates(link, change)])
         with ExitStack() as stack:
             difference = Difference(
                 self._finder, targets[0], breaks.keys, stack, only_inserts=change.only_inserts
             )
-            if renewals.links:
-                connections.transactions.keys.on_staged = partial(renewals.note, connections.gateway)
+            if updates.links:
+                connections.transactions.keys.on_staged = partial(updates.note, connections.gateway)
             try:
                 result = run()
             finally:
                 connections.transactions.keys.on_staged = None
             if result.rowcount:
                 difference.finish(result.rowcount)
-                self._note_come(breaks, difference, result.rowcount)
+                self._queue_for_added(breaks, difference, result.rowcount)
                 for link in breaks.children:
-                    self._note_gone(link, change, difference, renewals)
+                    self._queue_for_removed(link, change, difference, updates)
         return result
 
-    def _note_come(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
+    def _queue_for_added(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
         only_new = difference.newer is not None
         for unique in breaks.uniques:
             placed = difference.come(unique.key)
@@ -122,23 +124,25 @@ class _Keeper:
             if placed != ():
                 values = None if placed is None else frozenset(value for _, value in placed)
                 self._work.checks.append(
-                    LinkCheck(self._finder, link, values, are_gone=False, only_new=only_new)
+                    ForeignKeyCheck(self._finder, link, values, are_gone=False, only_new=only_new)
                 )
 
-    def _note_gone(self, link: Link, change: RowChange, difference: Difference, renewals: Renewals) -> None:
-        definition, is_told = link.definition, link in renewals.links
+    def _queue_for_removed(
+        self, link: BoundForeignKey, change: RowChange, difference: Difference, updates: KeyUpdates
+    ) -> None:
+        definition, is_tracked = link.definition, link in updates.links
         acts_on_delete = change.deletes and link.acts_on_delete
-        gone = difference.gone(link.parent, are_all_wanted=acts_on_delete and not is_told)
+        gone = difference.gone(link.parent, are_all_wanted=acts_on_delete and not is_tracked)
         actions: list[Action] = []
-        if acts_on_delete and (deleted := renewals.deleted[link] if is_told else gone):
+        if acts_on_delete and (deleted := updates.deleted[link] if is_tracked else gone):
             actions.append(Action(link, definition.on_delete, dict.fromkeys(deleted)))
-        if is_told and link.acts_on_update and renewals.renewed[link]:
-            actions.append(Action(link, definition.on_update, renewals.renewed[link]))
+        if is_tracked and link.acts_on_update and updates.renewed[link]:
+            actions.append(Action(link, definition.on_update, updates.renewed[link]))
         if gone is not None and not (gone := gone.union(*(action.values for action in actions))):
             return
         verbs = [definition.on_delete] * change.deletes + [definition.on_update] * change.may_set(link.parent)
-        values = gone if gone is not None and len(gone) <= FEW else None
-        check = LinkCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
+        values = gone if gone is not None and len(gone) <= MAX_LISTED_VALUES else None
+        check = ForeignKeyCheck(self._finder, link, values, are_gone=True, is_restricted="RESTRICT" in verbs)
         check.lock()  # Lock now even if the check is deferred, so that no new row references these values.
         self._work.actions += [partial(self._act, action) for action in actions]
         self._work.checks.append(check)
@@ -154,7 +158,7 @@ class _Keeper:
             context.execution.shards = {*shards, *context.execution.shards}
 
 
-def _needs_renewals(link: Link, change: RowChange) -> bool:
+def _needs_key_updates(link: BoundForeignKey, change: RowChange) -> bool:
     """Return whether an action needs per-row old and new keys, which comparing before and after cannot supply."""
     sets = change.renews and change.may_set(link.parent)
     return (sets and link.acts_on_update) or (

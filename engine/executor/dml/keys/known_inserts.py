@@ -8,15 +8,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from ....gateway.constraints.checks import LinkCheck, UniqueCheck
-from ....gateway.constraints.enforced_keys import Link, TableKeys, Unique
+from ....gateway.constraints.checks import ForeignKeyCheck, UniqueCheck
+from ....gateway.constraints.enforced_keys import BoundForeignKey, BoundUniqueKey, TableKeys
 from ....gateway.constraints.finder import Finder
 from ....lazy import dataclass
 from ....planner.comparison import Constant
 from ....types import Parameters
 from ...context import Context
 from ..write_target import WriteTarget
-from .listed_keys import Given, ListedRows
+from .listed_keys import KeyConstants, ListedRows
 from .lock_scope import lock_with_parents
 
 
@@ -24,8 +24,8 @@ from .lock_scope import lock_with_parents
 class InsertedKeys:
     """`InsertedKeys` holds the row's constants for each constraint that it can violate."""
 
-    uniques: tuple[tuple[Unique, Given], ...]
-    parents: tuple[tuple[Link, Given], ...]
+    uniques: tuple[tuple[BoundUniqueKey, KeyConstants], ...]
+    parents: tuple[tuple[BoundForeignKey, KeyConstants], ...]
 
     @classmethod
     def of(
@@ -36,7 +36,7 @@ class InsertedKeys:
             one.by_value for one in breaks.parents
         ):
             return None
-        found: list[Given] = []
+        found: list[KeyConstants] = []
         for key in breaks.keys:
             given = rows.given(key)
             if given is None or len(given.rows) > 1:
@@ -44,7 +44,7 @@ class InsertedKeys:
             placed = tuple(tuple(filter(None, map(with_slot, row))) for row in given.rows)
             if any(len(row) < len(key.columns) for row in placed):
                 return None
-            found.append(Given(key, placed))
+            found.append(KeyConstants(key, placed))
         count = len(breaks.uniques)
         return cls(
             tuple(zip(breaks.uniques, found[:count], strict=True)),
@@ -61,7 +61,7 @@ class InsertedKeys:
         finder = Finder(context.gateway, context.connections)
         shard = target.table.placements.index(target.shards[0])
         uniques: list[UniqueCheck] = []
-        links: list[LinkCheck] = []
+        links: list[ForeignKeyCheck] = []
         for unique, given in self.uniques:
             if (values := given.values(parameters, literals)) is None:
                 return False
@@ -70,7 +70,8 @@ class InsertedKeys:
             if (values := given.values(parameters, literals)) is None:
                 return False
             links += [
-                LinkCheck(finder, link, frozenset([value]), are_gone=False, only_new=True) for value in values
+                ForeignKeyCheck(finder, link, frozenset([value]), are_gone=False, only_new=True)
+                for value in values
             ]
         lock_with_parents(finder, target, links)
         transactions = finder.transactions

@@ -23,8 +23,8 @@ from ..pinned_keys import MOST_KEYS
 
 
 @dataclass(frozen=True, slots=True)
-class Given:
-    """A `Given` holds each row's constants for the columns of one key."""
+class KeyConstants:
+    """A `KeyConstants` holds each row's constants for the columns of one key."""
 
     key: Key
     rows: tuple[tuple[Constant, ...], ...]
@@ -56,13 +56,13 @@ class ListedRows:
         is_short = isinstance(found, exp.Values) and len(found.expressions) <= MOST_KEYS
         self.values: exp.Values | None = found if is_short else None
 
-    def given(self, key: Key) -> Given | None:
+    def given(self, key: Key) -> KeyConstants | None:
         """Return the rows' values for a key, or None unless all are constants."""
         names = [name.lower() for name in key.columns]
         if self.values is None or key.condition:
             return None
         if not self._nulls.isdisjoint(names):
-            return Given(key, ())
+            return KeyConstants(key, ())
         if not set(names) <= set(self.names):
             return None
         rows: list[tuple[Constant, ...]] = []
@@ -73,4 +73,4 @@ class ListedRows:
             rows.append(tuple(constant for constant in constants if constant is not None))
             if len(rows[-1]) < len(names):
                 return None
-        return Given(key, tuple(rows))
+        return KeyConstants(key, tuple(rows))

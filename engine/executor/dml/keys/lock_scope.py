@@ -13,8 +13,8 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from ....gateway.connections.locked_rows import PinnedKey, lock_order
-from ....gateway.constraints.checks import LinkCheck, lock_unique
-from ....gateway.constraints.enforced_keys import KeptKeys, Unique, Value, shard_key_of
+from ....gateway.constraints.checks import ForeignKeyCheck, lock_unique
+from ....gateway.constraints.enforced_keys import BoundUniqueKey, EnforcedKeys, Value, shard_key_of
 from ....gateway.constraints.finder import Finder, all_shards
 from ....gateway.participants.interface import Scan
 from ....parser.classify import StatementKind
@@ -22,7 +22,7 @@ from ....parser.insert import InsertParts
 from ....parser.isolation import Isolation
 from ....parser.statement import Statement
 from ....planner.unique_keys import named_values
-from ....sharding import CANNOT_TELL
+from ....sharding import UNDECIDED
 from ....sharding.keys import types_of
 from ....types import Parameters
 from ...context import Context
@@ -30,11 +30,11 @@ from ..conflict import moving_conflict
 from ..dml import planned_change
 from ..insert import keys_of_values
 from ..write_target import WriteTarget
-from .conflicts import kept_conflict
+from .conflicts import arbiter_keys
 from .differences import rows_with
 from .listed_keys import ListedRows
 
-Named = Sequence[tuple[Unique, Collection[Value]]]
+Named = Sequence[tuple[BoundUniqueKey, Collection[Value]]]
 
 
 def narrowed(
@@ -46,13 +46,13 @@ def narrowed(
     (target,) = targets
     finder = Finder(context.gateway, context.connections)
     if statement.kind is StatementKind.INSERT:
-        return (_of_insert(finder, target, statement.numbered, parameters),)
+        return (_narrow_insert(finder, target, statement.numbered, parameters),)
     if statement.kind in (StatementKind.UPDATE, StatementKind.DELETE) and target.keys is None:
-        return (_of_change(finder, target, statement.numbered, parameters),)
+        return (_narrow_modify(finder, target, statement.numbered, parameters),)
     return targets
 
 
-def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkCheck]) -> None:
+def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[ForeignKeyCheck]) -> None:
     """Lock the rows of an INSERT and the parent values that they reference. Raises errors.Error.
 
     A transaction that has deleted a parent may need these rows for a foreign key action, and one that holds these rows
@@ -67,7 +67,7 @@ def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[LinkC
         participant.lock(target)
 
 
-def _of_insert(
+def _narrow_insert(
     finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
 ) -> WriteTarget:
     gateway, table, parts = finder.gateway, target.table, statement.insert
@@ -77,34 +77,34 @@ def _of_insert(
     if parts is None or not (acting or parts.resolves):
         return target
     rows = ListedRows(gateway, table, parts, statement.text)
-    named = _in_conflict(finder, target, parts, rows, parameters)
+    named = _narrow_upsert(finder, target, parts, rows, parameters)
     if named is not None:
         return named
-    links: list[LinkCheck] = []
+    links: list[ForeignKeyCheck] = []
     for link in acting:
         given = rows.given(link.child)
         values = None if given is None else given.values(parameters)
         if values:
-            links.append(LinkCheck(finder, link, frozenset(values), are_gone=False))
+            links.append(ForeignKeyCheck(finder, link, frozenset(values), are_gone=False))
     if links:
         lock_with_parents(finder, target, links)
     return target
 
 
-def _in_conflict(
+def _narrow_upsert(
     finder: Finder, target: WriteTarget, parts: InsertParts, rows: ListedRows, parameters: Parameters
 ) -> WriteTarget | None:
     """Narrow an upsert's target to its own rows and those that they may conflict with, or return None."""
     table = target.table
-    keys = kept_conflict(finder.gateway, table, parts)
+    keys = arbiter_keys(finder.gateway, table, parts)
     if not keys or rows.values is None or not table.shard_key or moving_conflict(table, parts) is not None:
         return None
     pinned = keys_of_values(table, rows.names, rows.values)
     own = None if pinned is None else pinned.keys(parameters)
     if own is None or parts.verb == "INSERT OR REPLACE INTO":
         return None
-    named: list[tuple[Unique, Collection[Value]]] = []
-    for unique in finder.gateway.shared(KeptKeys).of(table).uniques:
+    named: list[tuple[BoundUniqueKey, Collection[Value]]] = []
+    for unique in finder.gateway.shared(EnforcedKeys).of(table).uniques:
         if unique.key in keys:
             given = rows.given(unique.key)
             values = None if given is None else given.values(parameters)
@@ -114,14 +114,14 @@ def _in_conflict(
     return _with_rows(finder, target, named, own)
 
 
-def _of_change(
+def _narrow_modify(
     finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
 ) -> WriteTarget:
     planned = planned_change(finder.gateway, statement, parameters) if target.table.global_keys else None
     if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
         return target
     key, comparisons = planned.by_unique
-    unique = finder.gateway.shared(KeptKeys).of(target.table).unique(key)
+    unique = finder.gateway.shared(EnforcedKeys).of(target.table).unique(key)
     values = unique.key.values_of(named_values(comparisons, parameters))
     return target if values is None else _with_rows(finder, target, [(unique, values)], ()) or target
 
@@ -135,9 +135,9 @@ def _with_rows(
     if transaction.isolation is Isolation.REPEATABLE_READ:
         transactions.snapshots.start_statement()
     locked: set[PinnedKey] = set()
-    missed: set[tuple[Unique, Value]] = set()
+    missed: set[tuple[BoundUniqueKey, Value]] = set()
     while True:
-        keys, missing = set(own), set[tuple[Unique, Value]]()
+        keys, missing = set(own), set[tuple[BoundUniqueKey, Value]]()
         for unique, values in named:
             found = _rows_with(finder, unique, values)
             if found is None:
@@ -160,7 +160,9 @@ def _with_rows(
             return narrow
 
 
-def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dict[Value, PinnedKey] | None:
+def _rows_with(
+    finder: Finder, unique: BoundUniqueKey, values: Collection[Value]
+) -> dict[Value, PinnedKey] | None:
     """Map each existing value to the lock key of its row, or return None if one cannot be determined."""
     key, table = unique.key, unique.key.table
     if not values:
@@ -174,7 +176,7 @@ def _rows_with(finder: Finder, unique: Unique, values: Collection[Value]) -> dic
     for shard, *texts in finder.rows(table, queries, parameters):
         value, own = tuple(texts[: len(key.texts)]), texts[len(key.texts) :]
         typed = [None if text is None else kind.coerce(text) for kind, text in zip(kinds, own, strict=True)]
-        if CANNOT_TELL in typed:
+        if UNDECIDED in typed:
             return None
         canonical = (
             None if one is None else kind.canonical(one) for kind, one in zip(kinds, typed, strict=True)

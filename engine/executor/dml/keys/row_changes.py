@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from ....gateway.constraints.enforced_keys import RowChange
 from ....parser.classify import StatementKind
-from ....parser.dml import Action, ChangeParts
+from ....parser.dml import Action, DmlParts
 from ....parser.insert import InsertParts, parse_conflict
 from ....parser.statement import Statement
 
@@ -37,7 +37,7 @@ def _of_insert(parts: InsertParts | None) -> RowChange:
     )
 
 
-def _of_change(change: ChangeParts | None) -> RowChange:
+def _of_change(change: DmlParts | None) -> RowChange:
     if change is None:
         return RowChange(inserts=True, deletes=True, sets=None)
     actions = {clause.action for clause in change.clauses}

@@ -22,7 +22,7 @@ from ....parser.names import folded
 from ....parser.reader import Reader
 from ....planner.analysis import conjuncts
 from ....types import Column, Row
-from ..drawn_values import RANDOM_UUIDS
+from ..generated_keys import RANDOM_UUIDS
 from ..shapes import markers_of, parameter_count
 from .calls import StatementCompiler
 from .expressions import NULL, Arguments, Compiler, Evaluate

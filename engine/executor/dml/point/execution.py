@@ -37,10 +37,10 @@ from ... import derived_tables
 from ...context import Context
 from ...queries.memory import limit_bytes
 from ...used_tables import reach_of
-from ..drawn_values import keys_drawn
+from ..generated_keys import with_generated_keys
 from ..pinned_keys import MOST_KEYS
 from ..returning import needs_exact, wants_exact
-from ..round_robin import MOST_ROWS, Turns
+from ..round_robin import MOST_ROWS, RoundRobin
 from ..shapes import WriteShapes
 from ..write_target import WriteTarget
 from .compiler import PointPlan
@@ -135,7 +135,7 @@ def write_task(
     write = _Execution(context, catalog, plan, waits=False).write_when_locked(arguments, uses)
     if transactions.current is not None:
         return (yield from write)
-    if transactions.shared.lulls:
+    if transactions.shared.quiescer:
         return None
     with transactions.implicit(sql, waits=False) as transaction:
         if (result := (yield from write)) is None:
@@ -165,7 +165,7 @@ def run_serial(context: Context, statement: Statement, run: Callable[[Statement]
     transactions.check_usable()
     if transactions.current.read_only if transactions.current else transactions.default_read_only:
         return None
-    with keys_drawn(context, statement, reserves=True) as keyed:
+    with with_generated_keys(context, statement, reserves=True) as keyed:
         return None if keyed is statement else run(Statement(keyed.text))
 
 
@@ -487,7 +487,7 @@ class _Execution:
         if table.shard_key:
             places = [*map(table.place, rows)]
         elif len(rows) <= MOST_ROWS:
-            places = [context.gateway.shared(Turns).next(table.table, len(rows))] * len(rows)
+            places = [context.gateway.shared(RoundRobin).next(table.table, len(rows))] * len(rows)
         else:
             raise UnsupportedError
         keys = tuple(sorted(set(places), key=lock_order) if self._is_list else places)

@@ -8,9 +8,9 @@ from sqlglot import exp
 
 from ....parser.lexer import significant
 from ....parser.mentions import references_in
-from ....parser.references import Sort
-from ....planner.parsing import DollarParameters, parse
-from ..drawn_values import RANDOM_UUIDS
+from ....parser.references import ReferenceKind
+from ....planner.sqlglot_parser import DollarParameters, parse
+from ..generated_keys import RANDOM_UUIDS
 from .functions import SIGNATURES
 from .values import UnsupportedError
 
@@ -46,7 +46,7 @@ class Verbatim(DollarParameters):
 def parsed(sql: str) -> exp.Expr:
     """Parse a statement or an expression. Raises UnsupportedError."""
     for one in references_in(sql).names:  # sqlglot would parse some unsupported functions as supported ones.
-        if one.sort is Sort.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
+        if one.sort is ReferenceKind.FUNCTION and (name := one.name[-1].lower()) not in FUNCTIONS | _KEYWORDS:
             raise UnsupportedError(f"only DuckDB can evaluate {name}()")
     lexemes = significant(sql)
     starts = [

@@ -19,7 +19,7 @@ from ....gateway.shards.names import user_table
 from ....lazy import dataclass
 from ....parser.constraints import indexed_columns
 from ....parser.names import folded
-from ....sharding import CANNOT_TELL
+from ....sharding import UNDECIDED
 from ....sharding.key_types import KeyType
 from ....sharding.keys import types_of
 from ....transactions.write_set import RowLayout
@@ -69,7 +69,7 @@ class PointTable:
                 locked.append(value)
                 continue
             value = None if value is None else kind.coerce(value)
-            if value is CANNOT_TELL:
+            if value is UNDECIDED:
                 raise UnsupportedError("only DuckDB can find the shard of a key")
             values.append(value)
             locked.append(None if value is None else kind.canonical(value))
@@ -84,7 +84,7 @@ def describe(gateway: Gateway, table: Table) -> PointTable:
     if table.is_reference:
         raise UnsupportedError("it uses a reference table")
     described = described_columns(gateway, table)
-    with gateway.asking(about_rows=False) as connection:
+    with gateway.internal_connection(about_rows=False) as connection:
         constraints, indexes = constraints_of(connection, table), indexes_of(connection, table)
         nullable, text = nullable_columns(connection, table), text_of(connection, table) or ""
     keys = keys_on_shards(gateway, table)

@@ -15,16 +15,16 @@ from types import MappingProxyType
 from ....executor.context import Context
 from ....executor.remote.read_consistency import catch_up
 from ....gateway.services.databases import MAIN
-from ....parser.declared_types import with_types_in_full
+from ....parser.declared_types import qualify_postgresql_types
 from ....parser.dialect import Dialect
 from ....parser.lexer import first_word, leading
 from ....storage import duck
 from ...pg_catalog.layout import INFORMATION, SCHEMA
 from ..operators.rewriter import with_operators
 from .missing_types import STORED_AS_TEXT
+from .reserved_words import WORDS
 from .short_rows import with_column_lists
 from .time_offsets import ZONED
-from .words import WORDS
 
 _NOTHING: Mapping[str, str] = MappingProxyType({})
 _CONCERNED = re.compile(
@@ -103,14 +103,14 @@ def translated(
     """Return the text to run in place of `sql`, and refresh the catalog tables that it reads.
 
     The same object is returned if nothing changes. `types` holds the known DuckDB types of parameters, by number or
-    name. `values` holds their values; a caller that passes them must translate again for each run if `goes_by_values`
-    is true. Raises errors.Error.
+    name. `values` holds their values; a caller that passes them must translate again for each run if
+    `depends_on_values` is true. Raises errors.Error.
     """
     verb = first_word(sql)
     if verb in ("CREATE", "ALTER") and leading(sql, 2)[-1].upper == "POLICY":
         return sql  # Each of its conditions is translated as a query.
     if verb in ("CREATE", "ALTER") and any(one.upper == "TABLE" for one in leading(sql, 6)):
-        sql = with_types_in_full(sql)
+        sql = qualify_postgresql_types(sql)
     if verb == "PREPARE":
         from .typed_prepare import with_casts
 
@@ -130,7 +130,7 @@ def translated(
     return _rewritten(context, sql)
 
 
-def goes_by_values(sql: str) -> bool:
+def depends_on_values(sql: str) -> bool:
     """Return whether the translation of a statement may depend on its parameter values."""
     return "$" in sql and ("@>" in sql or "<@" in sql)
 
@@ -183,7 +183,7 @@ def _rewritten(context: Context, sql: str) -> str:
     user = context.client.current_user or "duckraft"
     found = catalog_queries.rewritten(
         sql,
-        catalog_queries.Meaning(
+        catalog_queries.RewriteContext(
             user,
             gateway.has_schema("public"),
             process(context.connections.transactions.session),

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
-from ..array_literals import array_items, listed
+from ..array_literals import array_items, list_literal
 from .forms import is_in_from, unnest_of_several
 
 _AMONG = {
@@ -41,7 +41,7 @@ def arrays(lexemes: list[Lexeme]) -> Iterator[Edit]:
 def as_list(lexeme: Lexeme) -> str | None:
     """Return the list for a literal such as '{a,"b c",NULL}', or None unless it is a one-dimensional array."""
     items = items_of(lexeme)
-    return None if items is None else listed(items)
+    return None if items is None else list_literal(items)
 
 
 def items_of(lexeme: Lexeme) -> list[str | None] | None:
@@ -64,20 +64,20 @@ def _is_array(lexemes: list[Lexeme], index: int) -> bool:
 
     That is so if it is the argument of ANY or ALL, is cast to an array, or is the default of an array column.
     """
-    before, behind = index - 1, index + 1
-    if text_at(lexemes, before).upper() == "DEFAULT" and text_at(lexemes, behind) != "::":
+    before, after = index - 1, index + 1
+    if text_at(lexemes, before).upper() == "DEFAULT" and text_at(lexemes, after) != "::":
         return _is_of_arrays(lexemes, before)
-    while text_at(lexemes, before) == "(" and text_at(lexemes, behind) == ")":
+    while text_at(lexemes, before) == "(" and text_at(lexemes, after) == ")":
         if text_at(lexemes, before - 1).upper() in ("ANY", "ALL"):
             return True
-        before, behind = before - 1, behind + 1
-    if text_at(lexemes, behind) != "::" or folded_at(lexemes, behind + 1).startswith("reg"):
+        before, after = before - 1, after + 1
+    if text_at(lexemes, after) != "::" or folded_at(lexemes, after + 1).startswith("reg"):
         return False  # `missing_types.py` resolves object names to OIDs.
-    while folded_at(lexemes, behind + 1) or text_at(lexemes, behind + 1) == ".":
-        behind += 1  # A type may have several words, and a schema.
-    if text_at(lexemes, behind + 1) == "(":
-        behind = matching_parenthesis(lexemes, behind + 1) or behind
-    return text_at(lexemes, behind + 1) == "["
+    while folded_at(lexemes, after + 1) or text_at(lexemes, after + 1) == ".":
+        after += 1  # A type may have several words, and a schema.
+    if text_at(lexemes, after + 1) == "(":
+        after = matching_parenthesis(lexemes, after + 1) or after
+    return text_at(lexemes, after + 1) == "["
 
 
 def _is_of_arrays(lexemes: list[Lexeme], index: int) -> bool:

@@ -18,7 +18,7 @@ from ....errors import DataError
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
-from ..array_literals import listed
+from ..array_literals import list_literal
 from .arrays import items_of
 from .missing_types import is_cast, opening_of, operand_start
 
@@ -26,7 +26,7 @@ _ESCAPE = re.compile(rb"\\(\\|[0-3][0-7]{2})")
 _AS_DUCKDB = {code: f"\\x{code:02X}" for code in range(256) if not 32 <= code < 127 or chr(code) in "\\'"}
 
 _BEFORE = "list_transform(["
-_BEHIND = (
+_AFTER = (
     "], lambda the_value: CASE WHEN typeof(the_value) <> 'VARCHAR' THEN CAST(the_value AS BLOB)"
     " WHEN starts_with(CAST(the_value AS VARCHAR), '\\x')"
     " THEN unhex(regexp_replace(CAST(the_value AS VARCHAR)[3:], '\\s', '', 'g'))"
@@ -59,7 +59,7 @@ def literal(lexeme: Lexeme) -> Edit | None:
     items = items_of(lexeme)
     if items is not None:
         found = [None if item is None else _written(item, lexeme) for item in items]
-        return Edit(lexeme.start, lexeme.end, listed(found))
+        return Edit(lexeme.start, lexeme.end, list_literal(found))
     text = lexeme.string
     return None if text is None else Edit(lexeme.start, lexeme.end, quote_string(_written(text, lexeme)))
 
@@ -124,4 +124,4 @@ def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> It
         opening = lexemes[first] if is_operator else lexemes[first - 2]
         closing = lexemes[kind] if is_operator else lexemes[kind + 1]
         yield Edit(opening.start, opening.start if is_operator else lexemes[first - 1].end, _BEFORE)
-        yield Edit(lexemes[at].start, closing.end, _BEHIND)
+        yield Edit(lexemes[at].start, closing.end, _AFTER)

@@ -31,36 +31,36 @@ from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.search_path import SearchPath
 from ....parser.session_functions import CURRENT_USER, SESSION_USER
 from ....types import quote_identifier, quote_string
-from ...pg_catalog.contents import HOME
+from ...pg_catalog.contents import PUBLIC_SCHEMA
 from ...pg_catalog.functions import (
     INFORMATION_MACROS,
     MACROS,
-    OF_HOME,
     PURE_MACROS,
     RELATION_CHECKS,
+    SEARCH_PATH_MACROS,
     TABLE_MACROS,
 )
 from ...pg_catalog.layout import INFORMATION, SCHEMA, relations
-from ..column_names import aliases, named
-from ..operands import behind_type
+from ..column_names import aliases, implicit_aliases
+from ..operands import end_of_type
 from . import bytea
 from .arrays import arrays, as_list
 from .forms import fields, forms, functions_in_from, of_vector
 from .missing_types import cast, is_cast
 from .renamed_functions import calls
+from .reserved_words import quote_reserved_names
 from .substrings import patterns
-from .words import names_among_words
 
 _CATALOGS = frozenset({"pg_catalog", "information_schema"})
 _WITHOUT_PARENTHESES = {"current_catalog": "current_database", "current_schema": "current_schema"}
 _CLOCKS = frozenset({"statement_timestamp", "clock_timestamp"})
 """DuckDB lacks these functions. They become `now()`, which gives the statement's time here."""
-_IN_HOME = re.compile(rf"^'\"?{HOME}\"?[.]")
+_IN_HOME = re.compile(rf"^'\"?{PUBLIC_SCHEMA}\"?[.]")
 _USERS = frozenset({"session_user", "current_user", "current_role"})
 
 
 @dataclass(frozen=True, slots=True)
-class Meaning:
+class RewriteContext:
     """This holds the session state on which the rewrite depends.
 
     `user` is the current user, `process` the session's PID, and `path` its search path if one is set. `has_public` says
@@ -91,10 +91,10 @@ class Meaning:
     @property
     def home(self) -> str:
         """Return the name under which clients see the schema `main`."""
-        return "main" if self.has_public else HOME
+        return "main" if self.has_public else PUBLIC_SCHEMA
 
 
-def rewritten(sql: str, meaning: Meaning) -> str:
+def rewritten(sql: str, meaning: RewriteContext) -> str:
     """Return the statement for DuckDB, or the same object if it is unchanged. Raises errors.NotSupportedError."""
     lexemes = significant(sql)
     edits = _without_database(lexemes, meaning)
@@ -104,7 +104,7 @@ def rewritten(sql: str, meaning: Meaning) -> str:
         *bytea.casts(lexemes),
         *calls(lexemes, meaning.has_macro, meaning.time_zone),
         *patterns(lexemes),
-        *names_among_words(lexemes),
+        *quote_reserved_names(lexemes),
         *fields(lexemes),
     ]
     if any(
@@ -115,11 +115,11 @@ def rewritten(sql: str, meaning: Meaning) -> str:
         edits += [Edit(alias.start, alias.end, alias.text.lower()) for alias in aliases(lexemes)]
     if not edits:
         return sql
-    names = [Edit(place, place, text, closes=True) for place, text in named(lexemes)]
+    names = [Edit(place, place, text, closes=True) for place, text in implicit_aliases(lexemes)]
     return edited(sql, [*names, *edits, *functions_in_from(lexemes)])
 
 
-def _without_database(lexemes: list[Lexeme], meaning: Meaning) -> list[Edit]:
+def _without_database(lexemes: list[Lexeme], meaning: RewriteContext) -> list[Edit]:
     """Return the edits that remove the database from `duckraft.schema.name`, and remove it from `lexemes` too.
 
     `duckraft` is also a schema with its own tables, so `duckraft.tables.rows` is a column.
@@ -133,13 +133,13 @@ def _without_database(lexemes: list[Lexeme], meaning: Meaning) -> list[Edit]:
             and text_at(lexemes, index - 1) != "."
         ):
             schema = folded_at(lexemes, index + 2)
-            if schema in _CATALOGS | {HOME, "main"} or meaning.has_schema(schema):
+            if schema in _CATALOGS | {PUBLIC_SCHEMA, "main"} or meaning.has_schema(schema):
                 edits.append(Edit(lexemes[index].start, lexemes[index + 2].start, ""))
                 del lexemes[index : index + 2]
     return edits
 
 
-def _edits(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
+def _edits(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
     index = 0
     while index < len(lexemes):
         lexeme = lexemes[index]
@@ -151,7 +151,7 @@ def _edits(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
             index += 1
 
 
-def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit, None, int]:
+def _name(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Generator[Edit, None, int]:
     """Yield the edits for the name at `index`, and return the index after it."""
     lexeme, name = lexemes[index], folded_at(lexemes, index)
     follows, before = text_at(lexemes, index + 1), text_at(lexemes, index - 1)
@@ -192,7 +192,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
     if name == "pg_temp" and follows == ".":
         yield Edit(lexeme.start, lexeme.end, "temp")
         return index + 1
-    if name == HOME and not meaning.has_public and (follows == "." or _is_schema(lexemes, index)):
+    if name == PUBLIC_SCHEMA and not meaning.has_public and (follows == "." or _is_schema(lexemes, index)):
         yield Edit(lexeme.start, lexeme.end, "main")
         return index + 1
     if follows == "(":
@@ -220,7 +220,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
         and before.upper() != "AS"
         and follows != "."
     ):
-        argument = meaning.schemas_sql if name in OF_HOME else ""
+        argument = meaning.schemas_sql if name in SEARCH_PATH_MACROS else ""
         call = f"{SCHEMA}.{_WITHOUT_PARENTHESES[name]}({argument})"
         yield Edit(
             lexeme.start,
@@ -230,7 +230,7 @@ def _name(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Generator[Edit
     return index + 1
 
 
-def _user(lexemes: list[Lexeme], index: int, meaning: Meaning) -> str:
+def _user(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> str:
     """Return the SQL for `current_user` or `session_user`. Stored definitions evaluate it on each use."""
     is_session, head = lexemes[index].upper == "SESSION_USER", {one.upper for one in lexemes[:5]}
     is_body = (
@@ -251,14 +251,14 @@ def _writes(lexemes: list[Lexeme]) -> bool:
     )
 
 
-def _constant(function: str, meaning: Meaning) -> str:
+def _constant(function: str, meaning: RewriteContext) -> str:
     is_schema = function == "current_schema"
     return (
         f"({meaning.schemas_sql})[1]" if is_schema else f"CAST({quote_string(meaning.database)} AS VARCHAR)"
     )
 
 
-def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: Meaning) -> Iterator[Edit]:
+def _inlined(lexemes: list[Lexeme], first: int, last: int, meaning: RewriteContext) -> Iterator[Edit]:
     """In a write, inline the call of a macro that reads no table. Its name spans `first` to `last`."""
     name, closing = folded_at(lexemes, last), matching_parenthesis(lexemes, last + 1)
     if (
@@ -286,7 +286,7 @@ def _is_schema(lexemes: list[Lexeme], index: int) -> bool:
     return text_at(lexemes, index - 1).upper() == "SCHEMA"
 
 
-def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Edit]:
+def _implied(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Iterator[Edit]:
     """Add the implicit argument of the function at `index`: the user, the search path or the PID.
 
     Also translate the schema in a sequence name, which is passed as a string.
@@ -300,7 +300,7 @@ def _implied(lexemes: list[Lexeme], index: int, meaning: Meaning) -> Iterator[Ed
     if name in SEQUENCE_FUNCTIONS and not meaning.has_public:
         sequence = lexemes[index + 2]
         yield Edit(sequence.start, sequence.end, _IN_HOME.sub("'main.", sequence.text))
-    if name in OF_HOME:
+    if name in SEARCH_PATH_MACROS:
         yield Edit(place, place, meaning.schemas_sql + (", " if closing > index + 2 else ""), closes=True)
     elif name == "pg_backend_pid":
         yield Edit(place, place, str(meaning.process), closes=True)
@@ -340,7 +340,7 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     if closing is None or last + 2 >= closing:
         return last + 1
     name = lexemes[last + 2]
-    end = behind_type(lexemes, last + 4) if text_at(lexemes, last + 3) == "::" else last + 3
+    end = end_of_type(lexemes, last + 4) if text_at(lexemes, last + 3) == "::" else last + 3
     if text_at(lexemes, end) not in (",", ")"):
         yield Edit(lexemes[first].start, lexemes[last].end, f"{SCHEMA}.setting")
         return last + 1
@@ -365,7 +365,7 @@ def _setting(lexemes: list[Lexeme], first: int, last: int) -> Generator[Edit, No
     return last + 1
 
 
-def _strings(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
+def _strings(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
     """Convert array literals to DuckDB's syntax, and the schema name `main` to `public`.
 
     This applies only to catalog queries, because strings for user tables must not change.
@@ -377,7 +377,7 @@ def _strings(lexemes: list[Lexeme], meaning: Meaning) -> Iterator[Edit]:
         if not meaning.has_public and (
             text == "'^(main)$'" or (text == "'main'" and _names_schema(lexemes, index))
         ):
-            yield Edit(lexeme.start, lexeme.end, text.replace("main", HOME))
+            yield Edit(lexeme.start, lexeme.end, text.replace("main", PUBLIC_SCHEMA))
         elif text_at(lexemes, index - 1) in ("=", "<>", "!=") and (listed := as_list(lexeme)) is not None:
             yield Edit(lexeme.start, lexeme.end, listed)
 

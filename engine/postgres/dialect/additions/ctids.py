@@ -21,7 +21,7 @@ from ....parser.edits import Edit, edited, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
 from ....types import quote_identifier
-from ...pg_catalog.contents import HOME
+from ...pg_catalog.contents import PUBLIC_SCHEMA
 
 _OFFSETS = 32_767
 """A page has this many rows. Clients read the page number as a signed 32-bit value, and the offset as 16 bits."""
@@ -126,7 +126,7 @@ def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
         return None
     name, end = found
     gateway = context.gateway
-    if len(name) > 1 and name[-2].lower() == HOME and not gateway.has_schema(HOME):
+    if len(name) > 1 and name[-2].lower() == PUBLIC_SCHEMA and not gateway.has_schema(PUBLIC_SCHEMA):
         name = ("main", name[-1])
     table = gateway.find_listed(name)
     if table is None:

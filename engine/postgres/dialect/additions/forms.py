@@ -24,7 +24,7 @@ from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ...pg_catalog.functions import MACROS, TABLE_MACROS
 from ...pg_catalog.layout import SCHEMA
-from .words import as_name
+from .reserved_words import as_name
 
 NO_COLUMN = "?none?"
 """This is the name of the placeholder column for an empty select list."""
@@ -83,8 +83,8 @@ def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
         if lexeme.upper == "SELECT" and is_empty and not is_name:
             yield Edit(lexeme.end, lexeme.end, f' 1 AS "{NO_COLUMN}"')
     for index in range(1, len(lexemes) - 3):
-        behind = [lexeme.text for lexeme in lexemes[index + 1 : index + 4]]
-        if behind == [")", ".", "*"] and lexemes[index - 1].text == "(" and folded_at(lexemes, index):
+        after = [lexeme.text for lexeme in lexemes[index + 1 : index + 4]]
+        if after == [")", ".", "*"] and lexemes[index - 1].text == "(" and folded_at(lexemes, index):
             yield Edit(lexemes[index - 1].start, lexemes[index + 1].end, as_name(lexemes[index]))
 
 
@@ -122,7 +122,7 @@ def _scalar_in_from(lexemes: list[Lexeme], index: int, name: str, closing: int) 
     """Wrap a single-column function in FROM in a subquery, whose column is named after the FROM item."""
     first = index - 2 if text_at(lexemes, index - 1) == "." else index
     end = lexemes[closing].end
-    alias = alias_behind(lexemes, closing)
+    alias = alias_after(lexemes, closing)
     if text_at(lexemes, closing + 1).upper() == "WITH":
         return
     yield Edit(lexemes[first].start, lexemes[first].start, "(SELECT ")
@@ -135,7 +135,7 @@ def _scalar_in_from(lexemes: list[Lexeme], index: int, name: str, closing: int) 
         yield Edit(known.end, known.end, f"({as_name(known)})", closes=True)
 
 
-def alias_behind(lexemes: list[Lexeme], closing: int) -> int | None:
+def alias_after(lexemes: list[Lexeme], closing: int) -> int | None:
     """Return the index of the alias of the FROM item that ends at `closing`, or None if it has none."""
     alias = closing + (2 if text_at(lexemes, closing + 1).upper() == "AS" else 1)
     return alias if folded_at(lexemes, alias) and lexemes[alias].upper not in _NO_ALIASES else None

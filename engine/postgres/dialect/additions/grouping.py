@@ -20,12 +20,12 @@ from ....parser.reader import Reader
 from ....types import quote_identifier
 from ..column_names import select_items
 from ..operands import is_column
-from .forms import alias_behind
+from .forms import alias_after
 
 Lookup = Callable[[tuple[str, ...]], Table | None]
 
-_BEHIND_QUERY = frozenset({"UNION", "EXCEPT", "INTERSECT", "RETURNING", "ON", "SHARD", "WITH"})
-_BEHIND_GROUPS = _BEHIND_QUERY | {"HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR"}
+_AFTER_QUERY = frozenset({"UNION", "EXCEPT", "INTERSECT", "RETURNING", "ON", "SHARD", "WITH"})
+_AFTER_GROUP_BY = _AFTER_QUERY | {"HAVING", "WINDOW", "QUALIFY", "ORDER", "LIMIT", "OFFSET", "FETCH", "FOR"}
 _UNCERTAIN = frozenset({"ALL", "DISTINCT", "ROLLUP", "CUBE", "GROUPING", "PIVOT", "UNPIVOT", "SEMI", "ANTI"})
 _AGGREGATES = frozenset({"COUNT", "SUM", "AVG", "MIN", "MAX", "ARRAY_AGG", "STRING_AGG", "ANY_VALUE"})
 """These are the common aggregates. A column inside any other is grouped by needlessly, which is harmless."""
@@ -54,7 +54,7 @@ def with_dependent_columns(sql: str, lookup: Lookup) -> str:
 def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
     """Yield the edits that append columns to the GROUP BY at index `group`."""
     before = _level(reader, range(group, -1, -1), frozenset({"SELECT"}))
-    select, end = before[-1] - 1, _level(reader, range(group, reader.end), _BEHIND_GROUPS)[-1] + 1
+    select, end = before[-1] - 1, _level(reader, range(group, reader.end), _AFTER_GROUP_BY)[-1] + 1
     own = [at for at in range(select, end) if reader.depths[at] == reader.depths[group]]
     start = next((at for at in own if reader.word(at) == "FROM" and reader.word(at - 1) != "DISTINCT"), None)
     if reader.word(select) != "SELECT" or start is None or start > group:
@@ -65,7 +65,7 @@ def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
         return
     items = list(select_items(reader.lexemes, select + 1))
     grouped = {_column(reader, items, *span) for span in reader.listed(group + 2, end)}
-    last = _level(reader, range(group, reader.end), _BEHIND_QUERY)[-1] + 1
+    last = _level(reader, range(group, reader.end), _AFTER_QUERY)[-1] + 1
     named = {*_named(reader, select + 1, start), *_named(reader, end, last)}
     is_shared = bool(words & {"USING", "NATURAL"})  # A bare name may then belong to several tables.
     for source in _sources(reader, [at for at in own if start <= at < group], lookup):
@@ -90,7 +90,7 @@ def _with_joins(reader: Reader, own: list[int], start: int, end: int) -> list[in
             "VALUES",
             "FROM",
         )
-        if closing is not None and is_join and alias_behind(reader.lexemes, closing) is None:
+        if closing is not None and is_join and alias_after(reader.lexemes, closing) is None:
             found += [
                 inner for inner in range(at + 1, closing) if reader.depths[inner] == reader.depths[at] + 1
             ]
@@ -152,16 +152,16 @@ def _sources(reader: Reader, own: list[int], lookup: Lookup) -> Iterator[_Source
     for at in own:
         is_inside = reader.symbol(at) != "(" or at + 1 in own
         found = name_at(lexemes, at + 1) if is_inside and _begins_source(reader, at) else None
-        if found is None or (len(found[0]) == 1 and _may_be_of_with(reader, found[0][0])):
+        if found is None or (len(found[0]) == 1 and _may_be_cte(reader, found[0][0])):
             continue
-        name, behind = found
-        alias = alias_behind(lexemes, behind - 1)
+        name, after = found
+        alias = alias_after(lexemes, after - 1)
         table = lookup(name)
-        if table is not None and reader.symbol(behind if alias is None else alias + 1) != "(":
+        if table is not None and reader.symbol(after if alias is None else alias + 1) != "(":
             yield _Source(table, folded(name[-1] if alias is None else lexemes[alias].identifier))
 
 
-def _may_be_of_with(reader: Reader, name: str) -> bool:
+def _may_be_cte(reader: Reader, name: str) -> bool:
     """Return whether a CTE of this name may shadow the table."""
     return any(
         folded(reader.lexemes[at].identifier) == folded(name)

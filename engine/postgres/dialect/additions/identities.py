@@ -16,7 +16,7 @@ from ....catalog.model import Table
 from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.column_sequences import column_sequences
-from ....parser.dml import Action, parse_change
+from ....parser.dml import Action, parse_dml
 from ....parser.edits import Edit, edited
 from ....parser.insert import InsertParts, parse_conflict, parse_insert
 from ....parser.lexer import significant
@@ -31,7 +31,7 @@ def without_overriding(context: Context, sql: str) -> str:
     """Apply and remove the OVERRIDING clause. Raises ProgrammingError (428C9) for a forbidden identity value."""
     sql, overriding = _blanked(sql)
     parts = parse_insert(sql)
-    change = parse_change(sql) if parts is None else None
+    change = parse_dml(sql) if parts is None else None
     name = parts.name if parts is not None else None if change is None else change.target
     table = None if name is None else table_named(context, name)
     kinds = {} if table is None else _identities(context, table)

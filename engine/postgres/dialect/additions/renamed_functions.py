@@ -19,8 +19,8 @@ from ....lazy import dataclass
 from ....parser.edits import Edit, commas, folded_at, text_at
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis
 from ....types import quote_string
-from ..column_names import behind_call
-from .forms import alias_behind, is_in_from
+from ..column_names import end_of_call
+from .forms import alias_after, is_in_from
 from .templates import AT_RUN_TIME, to_read, to_write
 from .zones import ZONE, abbreviating
 
@@ -41,23 +41,23 @@ _JSON_TYPES = "".join(
 
 @dataclass(frozen=True, slots=True)
 class _Form:
-    """`name` replaces a function's name, `inside` precedes its closing parenthesis, and `behind` follows the call."""
+    """`name` replaces a function's name, `inside` precedes its closing parenthesis, and `after` follows the call."""
 
     name: str
     inside: str = ""
-    behind: str = ""
+    after: str = ""
 
 
 _OF_JSON = {
     "build_object": _Form("json_object"),
     "build_array": _Form("json_array"),
-    "agg": _Form("to_json(array_agg", behind=")"),
+    "agg": _Form("to_json(array_agg", after=")"),
     "object_agg": _Form("json_group_object"),
     "array_length": _Form("json_array_length"),
     "array_elements": _Form("unnest(CAST", " AS JSON[]", ")"),
     "array_elements_text": _Form("unnest(CAST", " AS VARCHAR[]", ")"),
-    "object_keys": _Form("unnest(json_keys", behind=")"),
-    "typeof": _Form("CASE json_type", behind=f"{_JSON_TYPES} END"),
+    "object_keys": _Form("unnest(json_keys", after=")"),
+    "typeof": _Form("CASE json_type", after=f"{_JSON_TYPES} END"),
 }
 _FORMS = {f"{kind}_{name}": form for name, form in _OF_JSON.items() for kind in ("json", "jsonb")}
 _FORMS |= {"to_jsonb": _Form("to_json"), "btrim": _Form("trim"), "uuid_generate_v4": _Form("uuidv4")}
@@ -68,11 +68,9 @@ _ESCAPED = (
     " ELSE '\\' || lpad(to_base(CAST('0x' || duckraft_byte AS INTEGER), 8), 3, '0') END), '')"
 )
 _CODES = {
-    ("encode", "'hex'"): _Form("lower(hex", behind=")"),
-    ("encode", "'base64'"): _Form(
-        "regexp_replace(to_base64", behind=", '([A-Za-z0-9+/]{76})', '\\1\n', 'g')"
-    ),
-    ("encode", "'escape'"): _Form("array_to_string(list_transform(regexp_extract_all(hex", behind=_ESCAPED),
+    ("encode", "'hex'"): _Form("lower(hex", after=")"),
+    ("encode", "'base64'"): _Form("regexp_replace(to_base64", after=", '([A-Za-z0-9+/]{76})', '\\1\n', 'g')"),
+    ("encode", "'escape'"): _Form("array_to_string(list_transform(regexp_extract_all(hex", after=_ESCAPED),
     ("decode", "'hex'"): _Form("unhex"),
     ("decode", "'base64'"): _Form("from_base64"),
 }
@@ -121,11 +119,11 @@ def calls(
             template = lexemes[lexemes.index(between[0]) + 1 : closing]
             format_sql, form = _with_template(name, template, time_zone)
             yield Edit(template[0].start, template[-1].end, format_sql)
-        end = lexemes[behind_call(lexemes, index + 1, len(lexemes)) - 1].end
+        end = lexemes[end_of_call(lexemes, index + 1, len(lexemes)) - 1].end
         yield Edit(start, lexeme.end, form.name)
         yield Edit(lexemes[closing].start, lexemes[closing].start, form.inside, closes=True)
-        yield Edit(end, end, form.behind + _column(lexemes, index, form, closing), closes=True)
-        alias = alias_behind(lexemes, closing) if form.inside and is_in_from(lexemes, index) else None
+        yield Edit(end, end, form.after + _column(lexemes, index, form, closing), closes=True)
+        alias = alias_after(lexemes, closing) if form.inside and is_in_from(lexemes, index) else None
         if alias is not None and _has_value(lexemes, folded_at(lexemes, alias)):
             yield Edit(lexemes[alias].end, lexemes[alias].end, "(value)", closes=True)
 
@@ -134,7 +132,7 @@ def _column(lexemes: list[Lexeme], index: int, form: _Form, closing: int) -> str
     """Return the alias that gives an unaliased set-returning function in FROM its PostgreSQL column name."""
     if not form.name.startswith("unnest") or not is_in_from(lexemes, index):
         return ""
-    if alias_behind(lexemes, closing) is not None or text_at(lexemes, closing + 1).upper() == "WITH":
+    if alias_after(lexemes, closing) is not None or text_at(lexemes, closing + 1).upper() == "WITH":
         return ""
     return " AS value" if form.inside else f" AS {folded_at(lexemes, index)}"
 
@@ -161,10 +159,10 @@ def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], st
         raise _refused(name, first, f"the template {first.text}", _hint(name, text))
     known, function = found
     if ZONE in known:
-        before, behind = abbreviating(time_zone())
-        form = _Form(f"{before}strftime", behind=behind)
+        before, after = abbreviating(time_zone())
+        form = _Form(f"{before}strftime", after=after)
     if function:
-        form = _Form(f"{function}({form.name}", behind=f"{form.behind})")
+        form = _Form(f"{function}({form.name}", after=f"{form.after})")
     return quote_string(known), form
 
 

@@ -6,7 +6,7 @@ from ....catalog.model import Sequence, Table
 from ....executor.context import Context
 from ....gateway.home import HOME as HOME_DATABASE
 from ....parser.search_path import MAIN, SearchPath
-from ...pg_catalog.contents import HOME
+from ...pg_catalog.contents import PUBLIC_SCHEMA
 
 
 def sequence_named(context: Context, name: tuple[str, ...]) -> Sequence | None:
@@ -31,7 +31,7 @@ def _schemas(context: Context, name: tuple[str, ...]) -> list[str]:
     *qualifiers, last = (part.lower() for part in name)
     if len(qualifiers) == 2 and qualifiers[0] in (gateway.name.lower(), HOME_DATABASE):
         del qualifiers[0]
-    if qualifiers == [HOME] and not gateway.has_schema(HOME):
+    if qualifiers == [PUBLIC_SCHEMA] and not gateway.has_schema(PUBLIC_SCHEMA):
         return [MAIN]
     if qualifiers:
         return qualifiers if len(qualifiers) == 1 else []

@@ -15,7 +15,7 @@ from ....types import INTEGER_TYPES
 from ...pg_catalog.contents import DATABASE
 from ...pg_catalog.layout import INFORMATION, builtin_types
 from ...pg_catalog.types import pg_type
-from .forms import alias_behind
+from .forms import alias_after
 
 _TYPES = (
     *sorted(INTEGER_TYPES),
@@ -32,10 +32,10 @@ def with_temporaries(text: str) -> str:
     lexemes = significant(text)
     edits: list[Edit] = []
     for index in range(len(lexemes)):
-        name, behind = name_at(lexemes, index) or (("",), 0)
-        if ".".join(name[:-1]) == INFORMATION and name[-1] in _queries() and text_at(lexemes, behind) != ".":
-            start, end = lexemes[index].start, lexemes[behind - 1].end
-            alias = "" if alias_behind(lexemes, behind - 1) is not None else f' AS "{name[-1]}"'
+        name, after = name_at(lexemes, index) or (("",), 0)
+        if ".".join(name[:-1]) == INFORMATION and name[-1] in _queries() and text_at(lexemes, after) != ".":
+            start, end = lexemes[index].start, lexemes[after - 1].end
+            alias = "" if alias_after(lexemes, after - 1) is not None else f' AS "{name[-1]}"'
             edits.append(
                 Edit(start, end, f"(FROM {text[start:end]} UNION ALL BY NAME {_queries()[name[-1]]}){alias}")
             )
@@ -46,8 +46,8 @@ def with_temporaries(text: str) -> str:
 def _queries() -> dict[str, str]:
     """Return the query for the extra rows of each relation."""
     known = {one.oid: one for one in builtin_types()}
-    told = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
-    types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in told.items())
+    reported = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
+    types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in reported.items())
     return {
         "tables": f"SELECT {_OF_TABLE}, 'LOCAL TEMPORARY' AS table_type FROM duckdb_tables() WHERE {_TEMPORARY}",
         "columns": f"""

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from weakref import WeakKeyDictionary
 
 from ....catalog.model import Table
-from ....commands.describe import parameter_count, types_of_places
+from ....commands.describe import infer_parameter_types, parameter_count
 from ....errors import NotSupportedError, ProgrammingError
 from ....executor.context import Context
 from ....gateway.columns import insertable_columns
@@ -26,7 +26,7 @@ from ....parser.edits import Edit, commas, edited, folded_at, text_at
 from ....parser.insert import parse_insert
 from ....parser.lexer import Kind, Lexeme, matching_parenthesis, significant
 from ....parser.names import name_at
-from ...pg_catalog.contents import HOME
+from ...pg_catalog.contents import PUBLIC_SCHEMA
 from ..column_names import select_items
 from . import bytea, time_offsets
 from .arrays import arrays, as_list, items_of
@@ -53,7 +53,7 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
     found = {
         index: lexeme
         for index, lexeme in enumerate(lexemes)
-        if index > first and lexeme.start not in cast and _is_open(lexemes, index)
+        if index > first and lexeme.start not in cast and _needs_inferred_type(lexemes, index)
     }
     if not found:
         return edited(sql, times) if times else sql
@@ -64,7 +64,7 @@ def with_types(context: Context, sql: str, rewritten: Callable[[str], str]) -> s
         others = {index: lexeme for index, lexeme in found.items() if index not in kinds}
         if others:
             kinds |= _of_places(context, sql, lexemes[first].start, others, rewritten)
-    edits = [_meant(kinds.get(index), lexeme) for index, lexeme in found.items()]
+    edits = [_edit_for_type(kinds.get(index), lexeme) for index, lexeme in found.items()]
     joined = [
         Edit(lexeme.end, lexeme.end, "::BLOB", closes=True)  # Otherwise DuckDB casts both sides to text.
         for index, lexeme in found.items()
@@ -79,8 +79,8 @@ def types_of_texts(context: Context, sql: str) -> dict[int, str]:
         return {}
     return {
         number: kind
-        for number, kind in types_of_places(context, sql).items()
-        if kind == "JSON" or _is_wide(kind)
+        for number, kind in infer_parameter_types(context, sql).items()
+        if kind == "JSON" or _is_binary_or_nested(kind)
     }
 
 
@@ -101,7 +101,7 @@ def _names(gateway: Gateway) -> frozenset[str]:
             [
                 one.name.lower()
                 for one in catalog.listed_tables()
-                if any(_is_wide(column.type) for column in one.columns)
+                if any(_is_binary_or_nested(column.type) for column in one.columns)
             ]
             + [one.name.lower() for one in catalog.definitions if one.kind == "VIEW"]
         )
@@ -109,7 +109,7 @@ def _names(gateway: Gateway) -> frozenset[str]:
     return names
 
 
-def _is_wide(kind: str) -> bool:
+def _is_binary_or_nested(kind: str) -> bool:
     return kind == "BLOB" or kind.endswith("]") or _is_document(kind)
 
 
@@ -118,7 +118,7 @@ def _is_document(kind: str) -> bool:
     return kind.startswith(("STRUCT(", "MAP("))
 
 
-def _is_open(lexemes: list[Lexeme], index: int) -> bool:
+def _needs_inferred_type(lexemes: list[Lexeme], index: int) -> bool:
     """Return whether an untyped string looks like bytes, an array, JSON or a timestamp with an offset."""
     lexeme = lexemes[index]
     if lexeme.kind is not Kind.STRING or text_at(lexemes, index + 1) == "::":
@@ -161,7 +161,7 @@ def _of_places(
         numbers[number] = index
         edits.append(Edit(lexeme.start, lexeme.end, f"${number}"))
     try:
-        asked = types_of_places(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
+        asked = infer_parameter_types(context, rewritten(edited(sql, [Edit(0, start, ""), *edits])))
     except (NotSupportedError, ProgrammingError):
         return {}  # Running the original statement reports the error.
     return {numbers[number]: kind for number, kind in asked.items() if number in numbers}
@@ -197,19 +197,21 @@ def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
     at = next((at for at in range(len(words) - 2) if words[at : at + 2] == ["SET", "DEFAULT"]), None)
     start = next((at for at in range(2, len(words)) if words[at] not in ("IF", "EXISTS", "ONLY")), None)
     found = name_at(lexemes, start) if start is not None else None
-    if at is None or found is None or not _is_open(lexemes, at + 2):
+    if at is None or found is None or not _needs_inferred_type(lexemes, at + 2):
         return
     table = _table(context, found[0])
     for column in table.columns if table is not None else ():
         if column.name.lower() == lexemes[at - 1].identifier.lower():
-            edit = _meant(column.type, lexemes[at + 2])
+            edit = _edit_for_type(column.type, lexemes[at + 2])
             if edit is not None:
                 yield edit
 
 
 def _table(context: Context, name: tuple[str, ...]) -> Table | None:
     *above, last = name
-    is_home = bool(above) and above[-1].lower() == HOME and not context.gateway.has_schema(HOME)
+    is_home = (
+        bool(above) and above[-1].lower() == PUBLIC_SCHEMA and not context.gateway.has_schema(PUBLIC_SCHEMA)
+    )
     return context.gateway.find_listed(("main", last) if is_home else name)
 
 
@@ -230,12 +232,12 @@ def _of_arguments(context: Context, lexemes: list[Lexeme], first: int) -> dict[i
     closing = matching_parenthesis(lexemes, first + 2) if text_at(lexemes, first + 2) == "(" else None
     if prepared is None or closing is None:
         return {}
-    asked = types_of_places(context, prepared.sql)
+    asked = infer_parameter_types(context, prepared.sql)
     starts = [first + 3, *(lexemes.index(comma) + 1 for comma in commas(lexemes, first + 2, closing))]
     return {index: asked.get(number, "") for number, index in enumerate(starts, start=1)}
 
 
-def _meant(kind: str | None, lexeme: Lexeme) -> Edit | None:
+def _edit_for_type(kind: str | None, lexeme: Lexeme) -> Edit | None:
     """Return the edit that converts a literal for the type `kind`, or None if it needs none."""
     if kind in ("BLOB", "BLOB[]"):
         return bytea.literal(lexeme)

@@ -13,7 +13,7 @@ from ....parser.classify import StatementKind, classify
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import matching_parenthesis
 from ....parser.reader import Reader
-from ..additions.words import WORDS
+from ..additions.reserved_words import WORDS
 from .calls import CALLS
 from .casts import cast
 from .names import names, quoted, star

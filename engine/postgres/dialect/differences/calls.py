@@ -10,7 +10,7 @@ from ....parser.brackets import arguments, closing, outermost
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ....types import quote_string
-from .patterns import groups_of, part, text_of
+from .patterns import groups_of, substring_regex, text_of
 from .statement import Rule, Statement
 
 _PLACE = re.compile(r"%(?:(\d+)\$)?(-?\d*)([sIL%])")
@@ -27,7 +27,7 @@ Replacement = Callable[[Statement, int, list[tuple[int, int]]], str | None]
 """A replacement gets a statement, a function name's index and its argument spans. None leaves the call alone."""
 
 
-def _whole(replacement: Replacement) -> Rule:
+def _replacing_rule(replacement: Replacement) -> Rule:
     """Return a rule that replaces a whole call by another expression."""
 
     def rule(statement: Statement, index: int) -> Iterable[Edit]:
@@ -61,7 +61,7 @@ def _from_template(template: str, count: int) -> Rule:
             return None
         return template.format(*(statement.written(*span) for span in spans))
 
-    return _whole(replacement)
+    return _replacing_rule(replacement)
 
 
 # String functions.
@@ -81,8 +81,8 @@ def _substring(statement: Statement, _: int, spans: list[tuple[int, int]]) -> st
     written = statement.written(*text)
     if "SIMILAR" in parts or (start is not None and text_of(lexemes[start[0]]) is not None):
         first, escaping = parts.get("SIMILAR", start), parts.get("ESCAPE", count)
-        return _found(statement, written, first or (0, 0), escaping)
-    return None if start is None else _counted(statement, written, start, count)
+        return _substring_by_pattern(statement, written, first or (0, 0), escaping)
+    return None if start is None else _substring_by_position(statement, written, start, count)
 
 
 def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[int, int]]:
@@ -98,7 +98,9 @@ def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[in
     return found
 
 
-def _found(statement: Statement, text: str, pattern: tuple[int, int], escape: tuple[int, int] | None) -> str:
+def _substring_by_pattern(
+    statement: Statement, text: str, pattern: tuple[int, int], escape: tuple[int, int] | None
+) -> str:
     lexeme = statement.lexemes[pattern[0]]
     written = text_of(lexeme)
     escaping = "" if escape is None else text_of(statement.lexemes[escape[0]])
@@ -108,11 +110,11 @@ def _found(statement: Statement, text: str, pattern: tuple[int, int], escape: tu
             position=lexeme.start + 1,
             hint="Use regexp_extract for a non-constant pattern.",
         )
-    regex = written if escape is None else part(written, escaping, lexeme)
+    regex = written if escape is None else substring_regex(written, escaping, lexeme)
     return f"regexp_extract_all({text}, {quote_string(regex)}, {min(groups_of(regex), 1)})[1]"
 
 
-def _counted(
+def _substring_by_position(
     statement: Statement, text: str, start: tuple[int, int], count: tuple[int, int] | None
 ) -> str | None:
     """Translate a positional substring. DuckDB counts a negative start from the end, and PostgreSQL does not."""
@@ -280,20 +282,20 @@ _INITCAP = (
 CALLS: dict[str, Rule] = {
     "ARRAY_LENGTH": _from_template("nullif(array_length({0}, {1}), 0)", 2),
     "CARDINALITY": _from_template("CAST(cardinality({0}) AS INTEGER)", 1),
-    "DATE_PART": _whole(_date_part),
+    "DATE_PART": _replacing_rule(_date_part),
     "DIV": _from_template("trunc({0} // {1})", 2),
     "EVERY": _named("bool_and"),
-    "EXTRACT": _whole(_extract),
-    "FORMAT": _whole(_format),
+    "EXTRACT": _replacing_rule(_extract),
+    "FORMAT": _replacing_rule(_format),
     "INITCAP": _from_template(_INITCAP, 1),
     "JSON_ARRAY_LENGTH": _from_template("CAST(json_array_length({0}) AS INTEGER)", 1),
     "LPAD": _from_template("lpad({0}, {1}, ' ')", 2),
-    "ROUND": _whole(_round),
+    "ROUND": _replacing_rule(_round),
     "RPAD": _from_template("rpad({0}, {1}, ' ')", 2),
-    "REGEXP_MATCH": _whole(_regexp_match),
+    "REGEXP_MATCH": _replacing_rule(_regexp_match),
     "SHA256": _from_template("unhex(sha256({0}))", 1),
-    "SUBSTR": _whole(_substring),
-    "SUBSTRING": _whole(_substring),
+    "SUBSTR": _replacing_rule(_substring),
+    "SUBSTRING": _replacing_rule(_substring),
     "TO_HEX": _from_template("lower(to_hex({0}))", 1),
 }
 """This maps function names to their rules."""

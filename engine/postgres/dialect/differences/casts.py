@@ -15,7 +15,7 @@ from ....parser.edits import Edit, text_at
 from ....parser.lexer import Lexeme
 from ....types import quote_string
 from ..additions.missing_types import is_cast, operand_start
-from ..operands import behind_type, is_column
+from ..operands import end_of_type, is_column
 from .patterns import text_of
 from .statement import Statement
 
@@ -35,7 +35,7 @@ _BITS = {"smallint": 16, "integer": 32, "bigint": 64}
 _TRUE = frozenset({"t", "tr", "tru", "true", "y", "ye", "yes", "on", "1"})
 _FALSE = frozenset({"f", "fa", "fal", "fals", "false", "n", "no", "off", "of", "0"})
 _TIMES = frozenset({"date", "timestamp", "timestamptz"})
-_MOMENTS = {
+_SPECIAL_TIMES = {
     "now": "now()",
     "today": "current_date",
     "tomorrow": "(current_date + 1)",
@@ -73,8 +73,8 @@ def cast(statement: Statement, index: int) -> Iterator[Edit]:
     is_operator = lexemes[index].text == "::"
     if index + 1 >= len(lexemes) or not (is_operator or is_cast(lexemes, index)):
         return
-    first = operand_start(lexemes, index) if is_operator else _behind_opening(lexemes, index)
-    end = behind_type(lexemes, index + 1)
+    first = operand_start(lexemes, index) if is_operator else _after_opening(lexemes, index)
+    end = end_of_type(lexemes, index + 1)
     name, length = lexemes[index + 1].text.lower(), None
     is_trial = not is_operator and lexemes[first - 2].upper == "TRY_CAST"
     if text_at(lexemes, end - 1) == "]" or first >= index or is_trial:
@@ -98,8 +98,8 @@ def _of_literal(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
     if name in _INTEGERS:
         _check_integer(operand, literal, _INTEGERS[name])
     word = literal.strip().lower()
-    if name in _TIMES and word in _MOMENTS:
-        yield Edit(operand.start, operand.end, _MOMENTS[word])
+    if name in _TIMES and word in _SPECIAL_TIMES:
+        yield Edit(operand.start, operand.end, _SPECIAL_TIMES[word])
     if name in _BOOLEANS and word in _TRUE | _FALSE:
         yield Edit(operand.start, operand.end, "'true'" if word in _TRUE else "'false'")
 
@@ -141,12 +141,12 @@ def _instead(lexemes: list[Lexeme], first: int, end: int, made: str, *, is_opera
 
 def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operator: bool) -> Iterator[Edit]:
     """Truncate the result of a cast to `varchar(n)` to n characters."""
-    begin, behind = (first, end - 1) if is_operator else (first - 2, end)
+    begin, after = (first, end - 1) if is_operator else (first - 2, end)
     yield Edit(lexemes[begin].start, lexemes[begin].start, "system.main.left(")
-    yield Edit(lexemes[behind].end, lexemes[behind].end, f", {length})", closes=True)
+    yield Edit(lexemes[after].end, lexemes[after].end, f", {length})", closes=True)
 
 
-def _behind_opening(lexemes: list[Lexeme], index: int) -> int:
+def _after_opening(lexemes: list[Lexeme], index: int) -> int:
     return enclosing(lexemes, index) + 1 or index
 
 

@@ -8,12 +8,12 @@ from ....parser.brackets import find_word
 from ....parser.classify import StatementKind
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
-from ..additions.words import WORDS, as_name, names_among_words
-from ..column_names import named, select_items
+from ..additions.reserved_words import WORDS, as_name, quote_reserved_names
+from ..column_names import implicit_aliases, select_items
 from .statement import Statement
 
-_MOMENTS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP"})
-_NO_ALIASES = frozenset({"NULL", "TRUE", "FALSE"}) | _MOMENTS
+_CLOCK_KEYWORDS = frozenset({"CURRENT_DATE", "CURRENT_TIME", "CURRENT_TIMESTAMP", "LOCALTIMESTAMP"})
+_NO_ALIASES = frozenset({"NULL", "TRUE", "FALSE"}) | _CLOCK_KEYWORDS
 
 
 def names(statement: Statement) -> Iterator[Edit]:
@@ -22,7 +22,7 @@ def names(statement: Statement) -> Iterator[Edit]:
     DuckDB would otherwise name them after the translated text.
     """
     lexemes, places = statement.lexemes, set[int]()
-    for place, text in named(lexemes):
+    for place, text in implicit_aliases(lexemes):
         places.add(place)
         yield Edit(place, place, text, closes=True)
     begin = find_word(lexemes, "SELECT" if statement.kind is StatementKind.QUERY else "RETURNING")
@@ -40,7 +40,7 @@ def quoted(statement: Statement) -> Iterator[Edit]:
     """Quote column names such as `at`, which tools leave unquoted."""
     lexemes = statement.lexemes
     places = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
-    starts = {edit.start for edit in names_among_words(lexemes)} if places else set[int]()
+    starts = {edit.start for edit in quote_reserved_names(lexemes)} if places else set[int]()
     for index in places:
         lexeme, before = lexemes[index], lexemes[index - 1].upper or lexemes[index - 1].text
         begins_query = before in ("(", "AS") and text_at(lexemes, index + 1).upper() == "FROM"
@@ -70,7 +70,7 @@ def _is_defined(statement: Statement, index: int) -> bool:
 def _is_named(lexemes: list[Lexeme], first: int, last: int) -> bool:
     """Return whether an item is a column, is a star, or ends with an alias."""
     final = lexemes[last - 1]
-    if last - first == 1 and final.upper in _MOMENTS:
+    if last - first == 1 and final.upper in _CLOCK_KEYWORDS:
         return True
     if final.text == "*" or final.upper in _NO_ALIASES or final.upper == "END":
         return final.text == "*"

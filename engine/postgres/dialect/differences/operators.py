@@ -9,7 +9,7 @@ from ....parser.classify import StatementKind
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind
 from ..additions.forms import is_in_from
-from ..operands import behind_type, is_column
+from ..operands import end_of_type, is_column
 from .statement import Statement
 
 
@@ -36,7 +36,7 @@ def limit(statement: Statement, index: int) -> Iterator[Edit]:
     lexemes = statement.lexemes
     is_number = index + 2 < len(lexemes) and lexemes[index + 1].kind in (Kind.NUMBER, Kind.PARAMETER)
     if is_number and lexemes[index + 2].text == "::":
-        end = behind_type(lexemes, index + 3)
+        end = end_of_type(lexemes, index + 3)
         yield Edit(lexemes[index + 2].start, lexemes[end - 1].end, "")
 
 

@@ -12,7 +12,7 @@ from ....errors import DataError, NotSupportedError
 from ....parser.edits import Edit, text_at
 from ....parser.lexer import Kind, Lexeme
 from ....types import quote_string
-from ..operands import behind_operand
+from ..operands import end_of_operand
 from .statement import Statement
 
 _LIKE = {"~~": "LIKE", "!~~": "NOT LIKE", "~~*": "ILIKE", "!~~*": "NOT ILIKE"}
@@ -27,7 +27,7 @@ def like(statement: Statement, index: int) -> Iterator[Edit]:
     follows = text_at(lexemes, index + 1)
     if text_at(lexemes, index - 1) in ("(", ",", "") or follows.upper() in ("", "ANY", "ALL", "SOME"):
         return  # As in CREATE TABLE t (LIKE other).
-    end = behind_operand(lexemes, index + 1)
+    end = end_of_operand(lexemes, index + 1)
     if operator.text in _LIKE:
         yield Edit(operator.start, operator.end, f" {_LIKE[operator.text]} ")
     elif end < len(lexemes) and lexemes[end].upper == "ESCAPE":
@@ -45,7 +45,7 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
     lexemes = statement.lexemes
     if not statement.is_followed_by(index, "TO"):
         return
-    end = behind_operand(lexemes, index + 2)
+    end = end_of_operand(lexemes, index + 2)
     pattern = text_of(lexemes[index + 2]) if end == index + 3 else None
     if pattern is None:
         raise _not_written(lexemes[min(index + 2, len(lexemes) - 1)])
@@ -97,7 +97,7 @@ def as_regex(pattern: str, escape: str = "\\") -> str:
     return "".join(found)
 
 
-def part(pattern: str, escape: str, lexeme: Lexeme) -> str:
+def substring_regex(pattern: str, escape: str, lexeme: Lexeme) -> str:
     """Return a regular expression whose only group is the result of `substring(… SIMILAR … ESCAPE …)`."""
     pieces = pattern.split(f'{escape}"') if escape else [pattern]
     if len(pieces) == 1:

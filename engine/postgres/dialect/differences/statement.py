@@ -27,14 +27,14 @@ class Statement:
     def edits(self, first: int = 0, last: int | None = None) -> Iterator[Edit]:
         """Yield the edits for a range of lexemes, skipping spans that were already replaced."""
         last = len(self.lexemes) if last is None else last
-        behind = 0
+        replaced_until = 0
         for index in range(first, last):
             lexeme = self.lexemes[index]
-            rule = self._rules.get(lexeme.upper or lexeme.text) if lexeme.start >= behind else None
+            rule = self._rules.get(lexeme.upper or lexeme.text) if lexeme.start >= replaced_until else None
             for edit in () if rule is None else rule(self, index):
                 yield edit
                 if edit.start == lexeme.start:
-                    behind = max(behind, edit.end)
+                    replaced_until = max(replaced_until, edit.end)
 
     def written(self, first: int, last: int) -> str:
         """Return a range of lexemes translated into DuckDB's SQL."""

@@ -40,13 +40,13 @@ _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 
 def add(call: Call) -> str:
     """Translate `+`."""
-    left, right = (_beside(one, other) for one, other in (call.operands, call.operands[::-1]))
+    left, right = (_typed_addend(one, other) for one, other in (call.operands, call.operands[::-1]))
     if left.type == "INTERVAL" and right.type == _ZONED:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
     return _shifted(call, left, "+", right) or call.with_operands((left, right))
 
 
-def _beside(operand: Operand, other: Operand) -> Operand:
+def _typed_addend(operand: Operand, other: Operand) -> Operand:
     """Cast an untyped literal to an interval, unless it is added to a date."""
     is_open = operand.is_untyped and operand.literal is not None and other.type != "DATE"
     return operand.cast("INTERVAL") if is_open else operand
@@ -73,15 +73,15 @@ def subtract(call: Call) -> str:
     return _shifted(call, left, "-", right) or call.with_operands((left, right))
 
 
-def _shifted(call: Call, moment: Operand, sign: str, interval: Operand) -> str | None:
+def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> str | None:
     """Apply months and days before hours, as PostgreSQL does. DuckDB's reverse order differs across DST changes."""
-    if moment.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
+    if timestamp.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
         return None
     days = "date_trunc('day', {1})"
     template = f"({{0}}) {sign} {days} {sign} ({{1}} - {days})"
     if interval.is_simple:
-        return f"({template.format(moment.sql, f'({interval.sql})')})"
-    return call.let((moment, interval), template.format)
+        return f"({template.format(timestamp.sql, f'({interval.sql})')})"
+    return call.let((timestamp, interval), template.format)
 
 
 def scale(call: Call) -> str | None:
@@ -98,21 +98,23 @@ def scale(call: Call) -> str | None:
 
 def at_time_zone(call: Call) -> str:
     """Translate `AT TIME ZONE`."""
-    moment, zone = call.operands
-    return call.with_operands((moment.cast(_ZONED) if moment.type == UNTYPED else moment, _zone(call, zone)))
+    timestamp, zone = call.operands
+    return call.with_operands(
+        (timestamp.cast(_ZONED) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
+    )
 
 
 def truncate(call: Call) -> str | None:
     """Translate `date_trunc(field, timestamptz, zone)`."""
     if len(call.operands) != 3:
         return None
-    field, moment, zone = call.operands
+    field, timestamp, zone = call.operands
     local = "timezone({2}, {1})"
     truncated = f"date_trunc({{0}}, {local})"
     # Subtracting keeps the offset in the hour that occurs twice.
     is_short = f"lower({{0}}) IN {_WITHIN_HOUR} AND isfinite({{1}})"
     template = f"if({is_short}, {{1}} - ({local} - {truncated}), timezone({{2}}, {truncated}))"
-    return call.let((field.cast("VARCHAR"), moment.cast(_ZONED), _zone(call, zone)), template.format)
+    return call.let((field.cast("VARCHAR"), timestamp.cast(_ZONED), _zone(call, zone)), template.format)
 
 
 def _zone(call: Call, zone: Operand) -> Operand:

@@ -43,7 +43,7 @@ def _is_document(operand: Operand) -> bool:
     return operand.family is Family.JSON or operand.is_untyped or operand.type == UNKNOWN
 
 
-def unspelled(operand: Operand) -> Operand:
+def unformatted(operand: Operand) -> Operand:
     """Return an extracted value in DuckDB's cheaper formatting. Return other operands unchanged."""
     if operand.extraction is None:
         return operand

@@ -37,7 +37,7 @@ from .calls import UNTYPED, Family, Operand, family_of
 from .parser import Expressions, blanked, number_class
 
 _FUNCTION, _FIELD = "pi", "duckraft_operand_"
-_TOLD = re.compile(rf"{_FIELD}(\d+) (.*?)(?=, {_FIELD}|\)\)'[.] You might)", re.DOTALL)
+_REPORTED_TYPE = re.compile(rf"{_FIELD}(\d+) (.*?)(?=, {_FIELD}|\)\)'[.] You might)", re.DOTALL)
 _SHAPES, _LONGEST_TEXT = 4096, 16_384
 _TYPED_BY_STRING = re.compile(
     r"(?i)(?:\bread_\w+|\bquery\w*|from_json|struct_extract)\s*\(|\b(?:from|join)\s*'"
@@ -74,8 +74,10 @@ def ask(context: Context, sql: str, translate: Callable[[str], str]) -> tuple[di
         raise
     except Error as error:
         return {}, error.message  # Running the statement reports it, at the right position.
-    told = next((found for message in errors if (found := _TOLD.findall(message))), [])
-    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in told}, "".join(errors[:1])
+    reported = next((found for message in errors if (found := _REPORTED_TYPE.findall(message))), [])
+    return {int(number): UNTYPED if kind == '"NULL"' else kind for number, kind in reported}, "".join(
+        errors[:1]
+    )
 
 
 def _as_query(sql: str) -> str:
@@ -148,7 +150,7 @@ def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     """Return the cached or a new shape for a statement whose parameters have these types."""
-    if len(sql) > _LONGEST_TEXT or _names_own(context, sql) or _TYPED_BY_STRING.search(sql):
+    if len(sql) > _LONGEST_TEXT or _may_name_session_objects(context, sql) or _TYPED_BY_STRING.search(sql):
         return Shape(lambda _: None)
     found = fingerprint(sql)
     text = " ".join(map(blanked, significant(sql))) if found is None else found[0]
@@ -165,7 +167,7 @@ def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
     return known.get(key) or Shape(lambda shape: known.__setitem__(key, shape))
 
 
-def _names_own(context: Context, sql: str) -> bool:
+def _may_name_session_objects(context: Context, sql: str) -> bool:
     """Return whether a statement may name a session-local object."""
     return context.has_own_macros or any(name in sql.lower() for name in context.temporaries)
 
@@ -193,7 +195,7 @@ class Names:
     def _has_others(self) -> bool:
         """Return whether the statement may name a view, a type, a macro or a temporary object."""
         definitions = (one for one in self._catalog.definitions if one.kind != "SCHEMA")
-        return _names_own(self._context, self._sql) or any(
+        return _may_name_session_objects(self._context, self._sql) or any(
             one.name.lower() in self._named for one in definitions
         )
 
@@ -245,7 +247,11 @@ class Names:
             for node in self._expressions.nodes
             if node.operator.endswith("()") and node.clause in ("FROM", "JOIN")
         )
-        return _names_own(self._context, self._sql) or not self._named.isdisjoint(views) or any(functions)
+        return (
+            _may_name_session_objects(self._context, self._sql)
+            or not self._named.isdisjoint(views)
+            or any(functions)
+        )
 
     @cached_property
     def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:

@@ -12,7 +12,7 @@ from itertools import pairwise
 
 from ....lazy import dataclass
 from ....parser.lexer import Kind, Lexeme, significant
-from ..operands import behind_type
+from ..operands import end_of_type
 
 COMPARISONS = frozenset({"=", "<>", "!=", "<", "<=", ">", ">="})
 
@@ -256,7 +256,7 @@ class Expressions:
     def _postfix(self, node: Node) -> Node | None:
         at, word = node.last, self.words[node.last]
         if word == "::" and at + 1 < len(self.words):
-            last = min(behind_type(self.lexemes, at + 1), len(self.words))
+            last = min(end_of_type(self.lexemes, at + 1), len(self.words))
             return self._node("CAST", node.first, last, [node], " ".join(self.words[at + 1 : last]))
         if word == "[" and at in self._groups:
             closing, inner = self._groups[at]
@@ -290,7 +290,7 @@ class Expressions:
 
     def _typed_literal(self, index: int) -> Node | None:
         """Parse a literal such as `date '2026-01-01'` or `interval '1' day`."""
-        at = behind_type(self.lexemes, index)
+        at = end_of_type(self.lexemes, index)
         if (
             at >= len(self.words)
             or self.lexemes[at].kind is not Kind.STRING

@@ -18,9 +18,9 @@ from ....executor.context import Context
 from ....parser.classify import ROW_WRITES, StatementKind, classify
 from ....parser.dialect import Dialect
 from ....parser.lexer import Kind, significant
-from ..column_names import named
+from ..column_names import implicit_aliases
 from .calls import UNKNOWN, UNTYPED, Call, Operand
-from .json_operators import unspelled
+from .json_operators import unformatted
 from .operand_types import Names, Shape, ask, probe, shape_of
 from .parser import Expressions, Node
 from .rules import RULES, Rule
@@ -100,7 +100,7 @@ def _find_types(
                 sqlstate="54001",
                 hint="Split it, or cast the operands of its operators.",
             )
-        interruption.go_on()
+        interruption.allow_cancel()
         found, objection = ask(text)
         shape.types.update((statement.probed[number], kind) for number, kind in found.items())
         return bool(found), objection
@@ -147,7 +147,7 @@ class _Statement:
         for node in expressions.nodes if "GROUP" in expressions.words else ():
             if node.operator in ("->", "->>", "#>", "#>>", "[]"):
                 self._spellings[self._unqualified(node)].append(self._words(node))
-        self._aliases = dict(named(significant(expressions.sql)))
+        self._aliases = dict(implicit_aliases(significant(expressions.sql)))
         self._done: dict[Node, Operand] = {}
         self._changed: set[Node] = set()
         self._only: str | None = None
@@ -218,7 +218,7 @@ class _Statement:
         """Give a JSON value that may be a grouping key one translation, which DuckDB can match everywhere."""
         spellings = self._spellings.get(self._unqualified(node), [])
         if len(set(spellings)) > 1:
-            return unspelled(value)  # DuckDB compares calls with lambdas without resolving their names.
+            return unformatted(value)  # DuckDB compares calls with lambdas without resolving their names.
         return replace(value, extraction=None) if len(spellings) > 1 else value
 
     def _unqualified(self, node: Node) -> tuple[str, ...]:

@@ -51,11 +51,11 @@ def _cast_extracted(call: Call) -> Operand | str | None:
     """Skip the formatting of an extracted JSON value that is cast to a number, date or the like."""
     if call.detail == "JSONB" and call.operands[0].declared == "jsonb":
         return call.operands[0]  # The cast is a no-op, and the next operator may not need formatting.
-    return None if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")) else _unspelled(call)
+    return None if any(word in call.detail for word in ("JSON", "CHAR", "TEXT")) else _unformatted(call)
 
 
-def _unspelled(call: Call) -> str:
-    return call.with_operands([json_operators.unspelled(call.operands[0])])
+def _unformatted(call: Call) -> str:
+    return call.with_operands([json_operators.unformatted(call.operands[0])])
 
 
 def _extract_path(call: Call) -> Operand | None:
@@ -68,7 +68,7 @@ def _extract_path(call: Call) -> Operand | None:
     return json_operators.extract(replace(call, operator=operator, operands=(document, path)))
 
 
-def _beside_numeric(call: Call) -> str | None:
+def _cast_numeric_parameter(call: Call) -> str | None:
     """Cast an untyped parameter in numeric arithmetic, which would otherwise be an integer and reject fractions.
 
     The cast adds decimals. It is therefore omitted in queries, which would show them, and in products that would
@@ -154,7 +154,7 @@ _RULES = (
     Rule(("[]",), json_operators.subscript, _JSON, lambda call: not call.is_stored),
     Rule(("CAST",), texts.cast, when=lambda call: texts.is_cast_to_text(call.detail), needs_types=True),
     Rule(("CAST",), _cast_extracted, when=_has_extraction),
-    Rule(("json_typeof()", "jsonb_typeof()"), _unspelled, when=_has_extraction),
+    Rule(("json_typeof()", "jsonb_typeof()"), _unformatted, when=_has_extraction),
     Rule(("||",), arrays.concatenate, _ARRAY),
     Rule(("||",), json_operators.concatenate, _JSON),
     Rule(("||",), texts.concatenate, needs_types=True),
@@ -168,7 +168,7 @@ _RULES = (
     Rule(("+",), datetimes.add, _DATETIME, _has_no_number),
     Rule(("-",), datetimes.subtract, _DATETIME, _has_no_number),
     Rule(("*", "/"), datetimes.scale, _DATETIME),
-    Rule(("+", "-", "*", "/"), _beside_numeric, (Family.NUMERIC,), _has_open_parameter),
+    Rule(("+", "-", "*", "/"), _cast_numeric_parameter, (Family.NUMERIC,), _has_open_parameter),
     Rule(("AT TIME ZONE",), datetimes.at_time_zone),
     Rule(("date_trunc()",), datetimes.truncate, when=lambda call: len(call.operands) == 3, is_addition=True),
     Rule(("to_char()",), number_formats.to_char, is_addition=True),

@@ -122,7 +122,7 @@ def compare_extracted(call: Call) -> str:
     """Skip the formatting of extracted JSON text if that cannot affect its equality with the literals."""
     others = [one for one in call.operands if one.extraction is None]
     if others and all(_WORD.fullmatch(one.literal or "") for one in others):
-        return call.with_operands([json_operators.unspelled(one) for one in call.operands])
+        return call.with_operands([json_operators.unformatted(one) for one in call.operands])
     return call.with_operands(call.operands)
 
 

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.catalog.store import FORMAT_WITH_ARCHIVE, CatalogStore
 from duckraft.engine.commands.describe import describe
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.archive_settings import OF_ARCHIVE
+from duckraft.engine.gateway.archive_settings import ARCHIVE_SETTINGS
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.monitoring.alerts.conditions import Conditions
@@ -40,7 +40,7 @@ def test_settings_are_read_like_others_also_after_a_restart(tmp_path: Path) -> N
         audited = [row for (row,) in db.run("SELECT statement FROM duckraft.audit")]
         assert f"SET GLOBAL archive = '{db.location}'" in audited
     with Database.open(tmp_path / "data") as database, database.session() as session:
-        for name, value in zip(OF_ARCHIVE, (str(db.location), "", "90d", "90min", ""), strict=True):
+        for name, value in zip(ARCHIVE_SETTINGS, (str(db.location), "", "90d", "90min", ""), strict=True):
             for sql in (
                 f"SHOW {name}",
                 f"SELECT current_setting('{name}')",
@@ -88,7 +88,7 @@ def test_what_cannot_be_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", OF_ARCHIVE)
+@pytest.mark.parametrize("name", ARCHIVE_SETTINGS)
 def test_no_right_is_enough_to_change_a_setting(database: Database, session: Session, name: str) -> None:
     def refusals(client: Client) -> set[str]:
         with database.session(client) as remote:

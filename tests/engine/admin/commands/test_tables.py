@@ -36,7 +36,7 @@ def on_every_shard(database, name, sql):
     for one in with_groups(database):
         table = one.catalog.table("main", name)
         for shard in range(len(table.placements)) if table else ():
-            with one.gateway.asking() as connection, one.gateway.versions.changing(table.homes):
+            with one.gateway.internal_connection() as connection, one.gateway.versions.changing(table.homes):
                 duck.execute(connection, sql.format(shard_table(table, shard)))
             count += 1
     return count

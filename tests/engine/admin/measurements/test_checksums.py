@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.admin.measurements.checksums import Moment, TablePart, decode, encode
+from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot, TablePart, decode, encode
 from duckraft.engine.database import Database
 from duckraft.engine.errors import QueryCanceledError
 from duckraft.engine.session import Session
@@ -25,7 +25,7 @@ def filled(session: Session) -> Session:
 
 
 def test_every_part_of_every_table_has_one(database: Database, filled: Session) -> None:
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         found = moment.checksums()
     assert sorted(found) == [
         TablePart("main", "countries", -1),
@@ -40,10 +40,10 @@ def test_every_part_of_every_table_has_one(database: Database, filled: Session) 
 def test_they_are_those_of_the_moment_whatever_is_committed_afterwards(
     database: Database, filled: Session
 ) -> None:
-    with Moment(database.gateway) as before, Moment(database.gateway) as same:
+    with ChecksumSnapshot(database.gateway) as before, ChecksumSnapshot(database.gateway) as same:
         filled.execute("UPDATE orders SET total = 0 WHERE id = 42")
         filled.execute("DROP TABLE countries")
-        with Moment(database.gateway) as after:
+        with ChecksumSnapshot(database.gateway) as after:
             assert before.checksums() == same.checksums() != after.checksums()
 
 
@@ -60,22 +60,22 @@ def test_rows_that_came_another_way_have_the_same(
         for begin in (50, 0):
             session.execute(f"INSERT INTO orders SELECT i, i / 7 FROM range({begin}, {begin + 50}) AS r(i)")
         session.execute("CHECKPOINT")
-        with Moment(database.gateway) as here, Moment(copy.gateway) as there:
+        with ChecksumSnapshot(database.gateway) as here, ChecksumSnapshot(copy.gateway) as there:
             assert here.checksums() == there.checksums()
 
 
 def test_a_database_without_tables_has_none(database: Database) -> None:
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         assert moment.checksums() == {}
 
 
 @pytest.mark.slow
 def test_what_is_not_committed_does_not_count(database: Database, filled: Session) -> None:
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         committed = moment.checksums()
     filled.execute("BEGIN")
     filled.execute("DELETE FROM orders")
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         assert moment.checksums() == committed
 
 
@@ -83,14 +83,14 @@ def test_what_is_not_committed_does_not_count(database: Database, filled: Sessio
 def test_it_can_be_cancelled_before_and_while_it_works(database: Database, session: Session) -> None:
     session.execute("CREATE TABLE t (v VARCHAR) SHARD BY EVENLY")
     session.execute("INSERT INTO t SELECT repeat('x', 1000) FROM range(300_000)")
-    with Moment(database.gateway) as moment:
+    with ChecksumSnapshot(database.gateway) as moment:
         moment.cancel()
         with pytest.raises(QueryCanceledError):
             moment.checksums()
 
     def is_cancelled() -> bool:
         """Whether that came before the end of its work, as it does but on a very busy machine."""
-        with Moment(database.gateway) as moment, ThreadPoolExecutor(1) as pool:
+        with ChecksumSnapshot(database.gateway) as moment, ThreadPoolExecutor(1) as pool:
             working = pool.submit(moment.checksums)
             while not working.running():
                 time.sleep(0.001)

@@ -13,7 +13,7 @@ from duckraft.engine.admin.measurements import group_replicas
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.group_queries import ask_groups
 from duckraft.engine.gateway.services.sessions import Client
-from duckraft.engine.monitoring.alerts.builtin import OF_CLUSTERS
+from duckraft.engine.monitoring.alerts.builtin import CLUSTER_RULES
 from duckraft.engine.monitoring.alerts.conditions import Conditions
 from tests.engine.admin.fake_cluster import FakeCluster, FakeGroups
 
@@ -52,7 +52,9 @@ def groups(database: Database, monkeypatch: pytest.MonkeyPatch) -> Iterator[Grou
 def firing(database: Database) -> dict[str, object]:
     """The values of the rules about groups that are true now."""
     conditions = Conditions(lambda _: database.session())
-    looks = {rule.name: conditions.look(rule, patiently=True) for rule in OF_CLUSTERS if "group" in rule.name}
+    looks = {
+        rule.name: conditions.look(rule, patiently=True) for rule in CLUSTER_RULES if "group" in rule.name
+    }
     assert not any(look.error for look in looks.values())
     return {name: look.value for name, look in looks.items() if look.is_true}
 

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from duckraft.engine.admin.measurements import machine
-from duckraft.engine.admin.measurements.inactive_alerts import moot_alerts
+from duckraft.engine.admin.measurements.inactive_alerts import inactive_alert_keys
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.database import Database
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
@@ -37,13 +37,13 @@ def assert_found(database: Database, *keys: str) -> None:
     """These rules are true, and not moot."""
     conditions = Conditions(lambda _: database.session())
     assert [key for key in keys if not conditions.look(BUILT_IN[key]).is_true] == []
-    assert moot_alerts(database.gateway).isdisjoint(keys)
+    assert inactive_alert_keys(database.gateway).isdisjoint(keys)
 
 
 def test_a_cluster_that_is_well_needs_no_frequent_query(database: Database) -> None:
     database.gateway.cluster = FakeCluster()
     frequent = {key for key, rule in BUILT_IN.items() if rule.for_ms < 60_000}
-    assert frequent <= moot_alerts(database.gateway) <= BUILT_IN.keys()
+    assert frequent <= inactive_alert_keys(database.gateway) <= BUILT_IN.keys()
 
 
 @pytest.mark.parametrize(
@@ -75,7 +75,7 @@ def test_what_groups_may_have_is_not_moot(database: Database) -> None:
     GroupRecords(cluster.store).create("west", ["n1"])
     groups.lost = {"west"}
     assert_found(database, "group_without_primary")
-    assert moot_alerts(database.gateway).isdisjoint({"lock_wait", "transaction_in_doubt"})
+    assert inactive_alert_keys(database.gateway).isdisjoint({"lock_wait", "transaction_in_doubt"})
 
 
 def test_a_transaction_in_doubt_is_not_moot(database: Database, session: Session) -> None:
@@ -91,12 +91,12 @@ def test_a_lock_is_moot_until_somebody_waits_for_it(database: Database, session:
     session.execute("CREATE TABLE t AS SELECT 1 AS a")
     session.execute("BEGIN")
     session.execute("UPDATE t SET a = 2")
-    assert "lock_wait" in moot_alerts(database.gateway)
+    assert "lock_wait" in inactive_alert_keys(database.gateway)
     with database.session() as other:
         waiting = threading.Thread(target=lambda: other.execute("UPDATE t SET a = 3"))
         waiting.start()
         wait_for(lambda: not all(lock.granted for lock in database.monitoring.locks()))
-        moot = moot_alerts(database.gateway)
+        moot = inactive_alert_keys(database.gateway)
         session.execute("COMMIT")
         waiting.join()
     assert "lock_wait" not in moot

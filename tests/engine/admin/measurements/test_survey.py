@@ -8,11 +8,11 @@ from contextlib import ExitStack
 
 import pytest
 
+from duckraft.engine.admin.measurements.accesses import TableAccess
 from duckraft.engine.admin.measurements.meter import Reading, encode
 from duckraft.engine.admin.measurements.survey import survey
-from duckraft.engine.admin.measurements.uses import Use
 from duckraft.engine.database import Database
-from duckraft.engine.sharding.rebalancing.keys import best_cut
+from duckraft.engine.sharding.rebalancing.keys import best_split
 from tests.engine.admin.fake_cluster import FakeCluster
 from tests.engine.cluster.distributed.in_process import InProcess
 
@@ -31,7 +31,7 @@ def home() -> Iterator[Database]:
         yield database
 
 
-def tell(home: Database, **uses: list[Use]) -> FakeCluster:
+def tell(home: Database, **uses: list[TableAccess]) -> FakeCluster:
     """Have other nodes tell of these."""
     cluster = home.gateway.cluster = FakeCluster()
     cluster.measured = {node: encode(Reading(used, 5, 10, {})) for node, used in uses.items()}
@@ -40,8 +40,8 @@ def tell(home: Database, **uses: list[Use]) -> FakeCluster:
 
 def use(
     key: int | None, rate: float = 1.0, *, table: str = "t", is_write: bool = False, age_s: float = 0
-) -> Use:
-    return Use("main", table, is_write, rate, age_s, None if key is None else [key])
+) -> TableAccess:
+    return TableAccess("main", table, is_write, rate, age_s, None if key is None else [key])
 
 
 def test_the_uses_of_all_nodes_count_for_the_group_that_has_their_keys(home: Database) -> None:
@@ -106,7 +106,7 @@ def test_the_age_of_uses_tells_a_hot_range_from_a_hot_end(home: Database, moves_
     home.queries.run(f"CREATE TABLE t (k BIGINT) {RANGES}")
     tell(home, n2=[use(key, age_s=60 - key if moves_on else key * 7 % 60) for key in range(60)])
     (table,) = survey(home.gateway).state.tables
-    assert (best_cut(table.shards[0].keys, 30) is None) == moves_on
+    assert (best_split(table.shards[0].keys, 30) is None) == moves_on
 
 
 def test_growth_is_told_from_earlier_surveys_and_by_the_primary(home: Database, monkeypatch) -> None:

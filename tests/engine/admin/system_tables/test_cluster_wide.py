@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.admin.system_tables.cluster_wide import OF_A_NODE
-from duckraft.engine.admin.system_tables.registry import OF_THIS_NODE
+from duckraft.engine.admin.system_tables.cluster_wide import PER_NODE_TABLES
+from duckraft.engine.admin.system_tables.registry import LOCAL_TABLES
 from duckraft.engine.database import Database
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.session import Session
@@ -24,7 +24,7 @@ def test_a_node_that_does_not_answer_is_marked_and_the_others_are_there(
     cluster = FakeCluster()
     cluster.elsewhere = {
         "n3": OperationalError('node "n3" is unreachable'),
-        "n2": OF_THIS_NODE["version"].contents(database.gateway),
+        "n2": LOCAL_TABLES["version"].contents(database.gateway),
     }
     database.gateway.cluster = cluster
     found = session.execute("SELECT node, node_error, duckraft IS NULL FROM duckraft.all_version").fetchall()
@@ -32,14 +32,14 @@ def test_a_node_that_does_not_answer_is_marked_and_the_others_are_there(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("table", OF_A_NODE)
+@pytest.mark.parametrize("table", PER_NODE_TABLES)
 def test_every_table_can_be_sent(database: Database, session: Session, table: str) -> None:
     session.execute("SET slow_query_threshold = 0")
     session.execute("CREATE TABLE t (a INTEGER) SHARD BY HASH (a)")
     session.execute("BEGIN")
     session.execute("INSERT INTO t VALUES (1), (2)")
     session.execute("SELECT a + 1 FROM t").fetchall()
-    rows = list(OF_THIS_NODE[table].contents(database.gateway))
+    rows = list(LOCAL_TABLES[table].contents(database.gateway))
     parts: list[bytes] = []
     write_value(parts, rows)
     assert read_value(b"".join(parts), 0)[0] == rows

@@ -14,8 +14,8 @@ from tests.engine.backup.standby.pair import Pair
 
 @pytest.fixture
 def pair(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Pair]:
-    monkeypatch.setattr(standby, "LOOK_S", 0.01)
-    monkeypatch.setattr(standby, "AGAIN_S", 0.02)
+    monkeypatch.setattr(standby, "POLL_S", 0.01)
+    monkeypatch.setattr(standby, "RETRY_S", 0.02)
     monkeypatch.setattr(standby, "TIMELINES_S", 0.05)
     with closing(Pair(tmp_path)) as made:
         yield made

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from duckraft.engine.admin.measurements.checksums import Moment
+from duckraft.engine.admin.measurements.checksums import ChecksumSnapshot
 from duckraft.engine.backup.archiver import Archiver
-from duckraft.engine.backup.standby.making import make_standby
-from duckraft.engine.catalog.archiving import ArchiveSettings
+from duckraft.engine.backup.standby.bootstrap import make_standby
+from duckraft.engine.catalog.archive_settings import ArchiveSettings
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.standby import StandbyStatus
 from duckraft.engine.types import Row
@@ -77,6 +77,6 @@ def run(database: Database, *statements: str) -> list[Row]:
 
 def contents(database: Database) -> tuple[object, ...]:
     """The checksums of its rows, and its catalog but for what a standby has of its own."""
-    with database.gateway.write_lock, Moment(database.gateway) as moment:
+    with database.gateway.write_lock, ChecksumSnapshot(database.gateway) as moment:
         own = {"database_id": "", "position": 0, "archive": ArchiveSettings(), "standby": None}
         return moment.checksums(), replace(database.catalog, **own)

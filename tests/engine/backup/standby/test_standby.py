@@ -14,7 +14,7 @@ import pytest
 from duckraft.engine import crashpoints
 from duckraft.engine.backup.archiver import Archiver
 from duckraft.engine.backup.standby import standby
-from duckraft.engine.backup.standby.making import make_standby
+from duckraft.engine.backup.standby.bootstrap import make_standby
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, LockTimeoutError
 from duckraft.engine.gateway.services.sessions import Client
@@ -234,7 +234,7 @@ def test_it_stops_at_a_gap_with_all_that_is_before(pair: Pair) -> None:
 
 
 def test_the_log_of_an_idle_time_may_expire(pair: Pair, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(standby, "REST_US", 0)
+    monkeypatch.setattr(standby, "IDLE_SAVE_US", 0)
     pair.follow(*TABLE)
     pair.change("INSERT INTO t VALUES (3, 3)")
     idle = pair.archiver.flush()

@@ -6,7 +6,7 @@ import uuid
 
 import pytest
 
-from duckraft.engine.cdc.mirror import streaming, worker
+from duckraft.engine.cdc.mirror import apply_loop, worker
 from tests.proxy.postgresql import running_server
 
 from .publisher import SETTINGS, Mirror, Publisher
@@ -20,8 +20,8 @@ def postgresql(request):
 
 @pytest.fixture
 def publisher(postgresql, monkeypatch):
-    monkeypatch.setattr(streaming, "INTERVAL_S", 0.02)
-    monkeypatch.setattr(streaming, "SAMPLE_S", 0.05)
+    monkeypatch.setattr(apply_loop, "INTERVAL_S", 0.02)
+    monkeypatch.setattr(apply_loop, "SAMPLE_S", 0.05)
     monkeypatch.setattr(worker, "COPY_RETRY_S", 0.2)
     name, server = f"d{uuid.uuid4().hex}", Publisher(postgresql.address)
     server.run(f"CREATE DATABASE {name}")

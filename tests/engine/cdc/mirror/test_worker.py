@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from duckraft.engine.cdc.mirror import batch, streaming
+from duckraft.engine.cdc.mirror import apply_loop, batch
 from duckraft.engine.retry import until
 from tests.engine.executor.incremental_views.model import assert_current, create
 
@@ -226,7 +226,7 @@ def test_it_resumes_after_the_publisher_restarts(mirror, postgresql, mode):
 
 @pytest.mark.sql("embedded")
 def test_an_idle_publication_retains_no_wal(mirror, monkeypatch):
-    monkeypatch.setattr(streaming, "IDLE_S", 0.1)
+    monkeypatch.setattr(apply_loop, "IDLE_S", 0.1)
     mirror.subscribe("CREATE TABLE t (id int PRIMARY KEY); CREATE TABLE busy (n int)", "TABLE t")
     mirror.wait()
     mirror.rows("ALTER SUBSCRIPTION s DISABLE")

@@ -6,7 +6,7 @@ import pytest
 
 import duckraft
 
-from .following import archived, brief, now, run, told
+from .consumer import archived, brief, now, run, told
 
 pytestmark = pytest.mark.slow
 

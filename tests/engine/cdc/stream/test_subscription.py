@@ -12,7 +12,7 @@ from duckraft.engine.cdc.stream import subscription
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.storage.returning import texts
 
-from .following import archived, copies, now, run, told
+from .consumer import archived, copies, now, run, told
 
 PATIENCE_S = 60
 
@@ -78,7 +78,7 @@ def test_a_copy_that_runs_out_of_memory_is_made_anew_with_more(tmp_path, monkeyp
         run(connection, "DELETE FROM t WHERE id = 1", "CREATE VIEW between_batches AS FROM t")
         run(connection, "UPDATE other SET v = repeat(v, 2000)", "DELETE FROM t WHERE id = 2")
         monkeypatch.setattr(subscription, "LEAST_MEMORY_BYTES", 32 << 20)
-        monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MOST", 1 << 20)
+        monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MAX_COPIES", 1 << 20)
         made, make = [], subscription.Copy.__init__
         monkeypatch.setattr(
             subscription.Copy, "__init__", lambda *given: made.append(given[-1]) or make(*given)
@@ -151,7 +151,7 @@ def test_who_waits_for_rows_is_told_of_the_end(connection, end, sqlstates):
 
 
 def test_there_are_only_so_many_copies_and_the_next_statement_ends_one(connection, monkeypatch):
-    monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MOST", 1)
+    monkeypatch.setattr("duckraft.engine.cdc.stream.copies.MAX_COPIES", 1)
     first, second = connection.database.session(), connection.database.session()
     result = first.execute("SUBSCRIBE TO t WITH SNAPSHOT")
     assert sqlstate_of(second, "SUBSCRIBE TO t WITH SNAPSHOT") == "53400"

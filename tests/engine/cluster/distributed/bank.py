@@ -61,11 +61,11 @@ def balances(session: Session) -> tuple[int, ...]:
 
 def once_let_go(monkeypatch: pytest.MonkeyPatch, action: Callable[[], None]) -> None:
     """Have something happen when the next query has its moment, and has read nothing yet."""
-    cut, waiting = consistent_snapshots.cut, [action]
+    cut, waiting = consistent_snapshots.take_consistent_snapshot, [action]
 
     def and_then(groups, *more, **options):
         yield from cut(groups, *more, **options)
         if GROUPS[-1] in groups and waiting:
             waiting.pop()()
 
-    monkeypatch.setattr(consistent_snapshots, "cut", and_then)
+    monkeypatch.setattr(consistent_snapshots, "take_consistent_snapshot", and_then)

@@ -14,12 +14,12 @@ from duckraft.engine.database import Database
 from duckraft.engine.executor import fencing
 from duckraft.engine.gateway.results.query_start import exactly
 from duckraft.engine.gateway.results.result import Result
-from duckraft.engine.gateway.results.shuffle_output import fetched
+from duckraft.engine.gateway.results.shuffle_output import read_pieces
 from duckraft.engine.gateway.services.groups import GroupState
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute
 from duckraft.engine.parser.statement import Statement
-from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.tasks import BLOCKING, complete
 
 
@@ -97,16 +97,16 @@ class _Session:
         self._abort_load()
         self._session.close()
 
-    def offer(self, request, *, is_dealt: bool) -> Any:
+    def offer(self, request, *, is_partitioned: bool) -> Any:
         result = self._run(request, exactly)
-        return offer(result, self._session.context.gateway.scratch.path, is_dealt=is_dealt)
+        return offer(result, self._session.context.gateway.scratch.path, is_partitioned=is_partitioned)
 
     def take(self, request, offers: Any, part: int) -> None:
-        self._run(request, None, fetched(one.pieces(part) for one in offers)).close()
+        self._run(request, None, read_pieces(one.pieces(part) for one in offers)).close()
 
     def execute(self, sql: str, parameters: Any = None, *, arrow: Any = None) -> Result:
         self._abort_load()
-        rows = self._reader(sql) if HANDED_IN in sql else None
+        rows = self._reader(sql) if INPUT_ROWS in sql else None
         is_submitted = self._request is not None and self._request.sql == sql
         return self._run(self._request if is_submitted else Execute(sql, parameters), arrow, rows)
 

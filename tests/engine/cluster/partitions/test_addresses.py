@@ -8,7 +8,7 @@ from duckraft.engine.cluster.partitions.addresses import reachable
 
 
 @pytest.mark.parametrize(
-    ("listened", "host", "is_beside", "expected"),
+    ("listened", "host", "is_same_host", "expected"),
     [
         (["127.0.0.1:5433"], "127.0.0.1", True, "127.0.0.1:5433"),
         (["127.0.0.1:5433"], "192.0.2.1", False, None),
@@ -19,5 +19,5 @@ from duckraft.engine.cluster.partitions.addresses import reachable
         (["unix:/run/duckraft"], "192.0.2.1", True, None),
     ],
 )
-def test_which_address_is_told(listened, host, is_beside, expected):
-    assert reachable(listened, host, is_beside=is_beside) == expected
+def test_which_address_is_told(listened, host, is_same_host, expected):
+    assert reachable(listened, host, is_same_host=is_same_host) == expected

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.cluster.resharding import mover, planning, runner
+from duckraft.engine.cluster.resharding import mover, planner, runner
 from duckraft.engine.database import Database
 from tests.engine.cluster.distributed.in_process import InProcess
 
@@ -14,7 +14,7 @@ from tests.engine.cluster.distributed.in_process import InProcess
 @pytest.fixture(autouse=True)
 def brisk(monkeypatch) -> None:
     """Small tables take several pieces, and nothing waits for long."""
-    monkeypatch.setattr(planning, "_PIECE_ROWS", 200)
+    monkeypatch.setattr(planner, "_PIECE_ROWS", 200)
     monkeypatch.setattr(mover, "SHARE", 0.9)
     monkeypatch.setattr(runner, "_FOLLOW_S", 0.02)
 

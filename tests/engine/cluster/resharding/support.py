@@ -63,7 +63,7 @@ def check_placed(database: Database, name: str = "t") -> None:
                 assert {one.groups[one.table.strategy.shard_of(key)] for key in keys} <= {group}
         return
     table = database.catalog.table("main", name)
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         for shard in range(table.strategy.shard_count if table.shard_key else 0):
             keys = duck.rows(
                 connection, f"SELECT {', '.join(table.shard_key)} FROM {shard_table(table, shard)}"
@@ -73,7 +73,7 @@ def check_placed(database: Database, name: str = "t") -> None:
 
 def files_with(database: Database, name: str = "t") -> set[int]:
     """The files that have a table of this name, be it in use or not."""
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return {file for file, _, known in estimated_rows(connection) if known == name}
 
 

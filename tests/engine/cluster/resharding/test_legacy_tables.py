@@ -18,7 +18,7 @@ def index_count(*databases) -> int:
     """
     count = 0
     for database in databases:
-        with database.gateway.asking() as connection:
+        with database.gateway.internal_connection() as connection:
             count += connection.execute(query).fetchone()[0]
     return count
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.cluster.resharding import mover, planning, runner
+from duckraft.engine.cluster.resharding import mover, planner, runner
 from duckraft.engine.cluster.resharding.site import requests
 from duckraft.engine.cluster.resharding.sites import Sites
 from duckraft.engine.database import Database
@@ -48,7 +48,7 @@ def test_it_rests_if_clients_are_at_work_on_a_crowded_machine(
 
 @pytest.mark.parametrize(("piece_rows", "pieces"), [(100, 10), (400, 3), (5000, 1)])
 def test_small_shards_are_copied_together(database, monkeypatch, asked, piece_rows, pieces):
-    monkeypatch.setattr(planning, "_PIECE_ROWS", piece_rows)
+    monkeypatch.setattr(planner, "_PIECE_ROWS", piece_rows)
     session = filled(database, "SHARD BY HASH (id) SHARDS 8")
     expected = rows(session)
     session.execute("ALTER TABLE t SHARDS 3")

@@ -7,7 +7,7 @@ from collections import Counter
 
 import pytest
 
-from duckraft.engine.cluster.resharding.parts import evened, shared_out
+from duckraft.engine.cluster.resharding.parts import balance_by_count, balance_by_rows
 
 
 @pytest.mark.parametrize("seed", range(50))
@@ -16,7 +16,7 @@ def test_alike_parts_are_even_and_few_move(seed):
     before = [chance.choice("abcd") for _ in range(chance.randrange(5, 200))]
     groups = chance.sample("abcdef", chance.randrange(1, 6))
 
-    after = shared_out(before, groups)
+    after = balance_by_count(before, groups)
 
     had, has = Counter(before), Counter(after)
     assert set(has) == set(groups)
@@ -26,7 +26,7 @@ def test_alike_parts_are_even_and_few_move(seed):
 
 
 def test_a_new_group_gets_parts_of_all_hashes():
-    after = shared_out(list("ab" * 64), "abc")
+    after = balance_by_count(list("ab" * 64), "abc")
     assert [after[start : start + 32].count("c") for start in range(0, 128, 32)] == [12, 10, 10, 10]
 
 
@@ -41,4 +41,4 @@ def test_a_new_group_gets_parts_of_all_hashes():
     ],
 )
 def test_ranges_move_where_that_evens_them_much(before, groups, rows, expected):
-    assert "".join(evened(before, groups, rows)) == expected
+    assert "".join(balance_by_rows(before, groups, rows)) == expected

@@ -6,7 +6,7 @@ import itertools
 
 import pytest
 
-from duckraft.engine.cluster.resharding import planning
+from duckraft.engine.cluster.resharding import planner
 from duckraft.engine.database import Database
 from duckraft.engine.gateway.services.sessions import Client
 from tests.engine.cluster.distributed.in_process import InProcess
@@ -184,7 +184,7 @@ def test_consistent_hash_copies_only_the_rows_that_move(database):
 
 @pytest.mark.slow
 def test_shards_that_would_take_long_to_trim_are_written_anew(database, monkeypatch):
-    monkeypatch.setattr(planning, "TRIM_S", 0)
+    monkeypatch.setattr(planner, "TRIM_S", 0)
     session = filled(database, f"SHARD BY {RANGES}")
     assert rows(session, "SPLIT SHARD 1 OF t AT (500)")[0][3:5] == (300, 100)
     assert database.catalog.table("main", "t").placements == (0, 3, 4, 2)

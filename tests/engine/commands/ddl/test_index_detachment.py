@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 
 def _indexes(database: Database) -> list[str]:
     """The indexes of all shards, as DuckDB writes them."""
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return sorted(
             {
                 str(sql)

@@ -102,7 +102,7 @@ def test_values_that_others_draw_meanwhile_do_not_make_a_crash_forget_the_change
 
         def note_and_draw(catalog: Catalog) -> None:
             note(catalog)
-            with database.gateway.asking() as other:
+            with database.gateway.internal_connection() as other:
                 duck.rows(other, "SELECT nextval('s')")
 
         def kill_and_conclude(catalog: Catalog) -> None:
@@ -122,7 +122,7 @@ def test_values_that_others_draw_meanwhile_stay_reserved(path: Path) -> None:
     with Database.open(path) as database:
         session = database.session()
         session.execute("CREATE SEQUENCE s")
-        with database.gateway.asking() as other:
+        with database.gateway.internal_connection() as other:
             duck.rows(other, "SELECT nextval('s')")
         session.execute("ALTER TABLE t ADD COLUMN w INT")
         sequence = database.catalog.sequence("main", "s")

@@ -104,7 +104,7 @@ def test_what_a_crash_has_left_of_one_does_not_fire_for_a_new_table(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(triggers, "_keep", lambda *_: None)
+        patch.setattr(triggers, "_publish_triggers", lambda *_: None)
         session.execute("DROP TABLE t")
     session.execute("CREATE TABLE t (id INTEGER, v INTEGER)")
     session.execute("UPDATE t SET v = 1")

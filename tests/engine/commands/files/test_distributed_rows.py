@@ -52,13 +52,13 @@ def source(over: Over) -> Session:
 
 def behind_each_table(monkeypatch: pytest.MonkeyPatch, do: Callable[[], None]) -> None:
     """Have something happen whenever the rows of a table over groups have been asked for."""
-    arrived = distributed_rows.arrived
+    arrived = distributed_rows.decoding_list
 
     def doing(*arguments: Any) -> str:
         do()
         return arrived(*arguments)
 
-    monkeypatch.setattr(distributed_rows, "arrived", doing)
+    monkeypatch.setattr(distributed_rows, "decoding_list", doing)
 
 
 @pytest.mark.parametrize("way", ["export", "copy"])

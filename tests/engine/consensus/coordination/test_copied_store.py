@@ -41,9 +41,9 @@ def test_a_store_that_has_lost_its_keys_gets_back_what_lasts(tmp_path: Path) -> 
         for tens in range(20):
             copied.commit(Transaction(then=tuple(Put(b"k%d%d" % (tens, one), b"1") for one in range(10))))
         until(lambda: copied.get(b"k199", serializable=True) is not None)
-        assert not copied.put_back()
+        assert not copied.restore_keys()
         store.commit(Transaction(then=(Delete(b"", prefix=True),)))
-        assert copied.put_back()
+        assert copied.restore_keys()
         assert owner(store) == cluster
         assert len(store.list(b"").entries) == 201
 
@@ -72,8 +72,8 @@ def test_a_store_that_is_set_back_to_a_backup_gets_back_what_came_later(tmp_path
         assert not one.is_whole()
         backup.put(b"members", b"1 3")  # What is changed then does not make it newer.
         assert not two.is_whole()
-        assert one.put_back()
-        assert not two.put_back()
+        assert one.restore_keys()
+        assert not two.restore_keys()
         assert one.is_whole()
         assert two.is_whole()
         found = {entry.key: entry.value for entry in backup.list(b"").entries if entry.key != KEY}

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from duckraft.engine.consensus.coordination import etcd_gateway
-from duckraft.engine.consensus.coordination.etcd_answers import Code, RefusedError, refused
 from duckraft.engine.consensus.coordination.etcd_gateway import Gateway, Login
+from duckraft.engine.consensus.coordination.etcd_responses import Code, RefusedError, refused
 from duckraft.engine.errors import InterfaceError, OperationalError, ProgrammingError, StoreUnavailableError
 from tests.engine.consensus.coordination.patience import PATIENCE_S, until
 

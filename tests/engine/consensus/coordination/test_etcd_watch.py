@@ -11,8 +11,8 @@ import pytest
 
 from duckraft.engine.consensus.coordination import etcd_watch
 from duckraft.engine.consensus.coordination.etcd import EtcdStore
-from duckraft.engine.consensus.coordination.etcd_answers import Stream
 from duckraft.engine.consensus.coordination.etcd_gateway import Gateway
+from duckraft.engine.consensus.coordination.etcd_responses import Stream
 from duckraft.engine.consensus.coordination.etcd_watch import Watches
 from tests.engine.consensus.coordination.etcd_members import EtcdMember, etcd_cluster
 from tests.engine.consensus.coordination.patience import until

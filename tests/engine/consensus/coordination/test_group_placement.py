@@ -7,7 +7,7 @@ from string import ascii_lowercase
 
 import pytest
 
-from duckraft.engine.consensus.coordination.group_placement import laid_out, new_groups
+from duckraft.engine.consensus.coordination.group_placement import balanced_layout, new_groups
 
 
 def formed(zones: str, replicas: int, *groups: str) -> list[str]:
@@ -68,5 +68,5 @@ def test_restored_groups_share_the_nodes_that_there_are(
     zones: str, now: list[str], wanted: list[str]
 ) -> None:
     by_node = {node: zone.strip("-") for node, zone in zip(ascii_lowercase, zones, strict=False)}
-    layout = laid_out({"g1": 3, "g2": 3}, {"g1": now[0], "g2": now[1]}, by_node)
+    layout = balanced_layout({"g1": 3, "g2": 3}, {"g1": now[0], "g2": now[1]}, by_node)
     assert ["".join(nodes) for nodes in layout.values()] == wanted

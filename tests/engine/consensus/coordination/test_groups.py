@@ -20,8 +20,8 @@ def records() -> Iterator[GroupRecords]:
 def test_a_group_is_noted_with_its_nodes_and_where_these_listen(records: GroupRecords) -> None:
     group = records.create("G1", ["n4", "n5"])
     records.create("a", ["n4"])
-    records.note_founded(group)
-    records.note_address(group, "n5", "127.0.0.1:7")
+    records.record_founded(group)
+    records.record_address(group, "n5", "127.0.0.1:7")
     known = records.read()
     assert [one.name for one in known.groups] == ["a", "G1"]
     assert known.find("g1") == Group("G1", group.id, ("n4", "n5"), True, {"n5": "127.0.0.1:7"})
@@ -33,8 +33,8 @@ def test_what_nodes_have_of_a_group_is_known_until_it_is_gone(records: GroupReco
     group = records.create("g1", ["n4", "n5"])
     records.drop("g1")
     again = records.create("g1", ["n4"])
-    records.note_address(group, "n4", "127.0.0.1:7")  # It has not heard yet.
-    records.note_founded(group)
+    records.record_address(group, "n4", "127.0.0.1:7")  # It has not heard yet.
+    records.record_founded(group)
     assert records.read() == KnownGroups((again,), {group.id: ("n4", "n5")})
     records.forget(group.id, "n4")
     assert records.read().left == {group.id: ("n5",)}
@@ -48,7 +48,7 @@ def test_what_nodes_have_of_a_group_is_known_until_it_is_gone(records: GroupReco
 def test_a_group_is_placed_on_other_nodes(records: GroupRecords) -> None:
     group = records.create("g1", ["n4", "n5"])
     for node in ("n4", "n5"):
-        records.note_address(group, node, f"{node}:7")
+        records.record_address(group, node, f"{node}:7")
     records.place("G1", ["n5", "n6"])
     known = records.read()
     assert known.groups == (Group("g1", group.id, ("n5", "n6"), addresses={"n5": "n5:7"}),)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from duckraft.engine.consensus.coordination.lease_keeper import KeptLease, since_boot_s
+from duckraft.engine.consensus.coordination.lease_keeper import RenewedLease, since_boot_s
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.errors import OperationalError
 from tests.engine.consensus.coordination.patience import PATIENCE_S, until
@@ -30,9 +30,9 @@ def store(clock: Clock) -> Iterator[Faulty]:
 
 
 @pytest.fixture
-def lease(store: Faulty, clock: Clock) -> Iterator[KeptLease]:
+def lease(store: Faulty, clock: Clock) -> Iterator[RenewedLease]:
     """A lease that is kept."""
-    with KeptLease(store, TTL_S, clock=clock) as lease:
+    with RenewedLease(store, TTL_S, clock=clock) as lease:
         yield lease
 
 
@@ -45,7 +45,7 @@ def wait_for_keep_alive(store: Faulty) -> None:
 
 
 @pytest.mark.slow
-def test_a_lease_lives_on_as_long_as_it_is_kept(store: Faulty, lease: KeptLease, clock: Clock) -> None:
+def test_a_lease_lives_on_as_long_as_it_is_kept(store: Faulty, lease: RenewedLease, clock: Clock) -> None:
     store.put(b"k", b"", lease.id)
     for _ in range(5):
         wait_for_keep_alive(store)
@@ -55,7 +55,7 @@ def test_a_lease_lives_on_as_long_as_it_is_kept(store: Faulty, lease: KeptLease,
 
 
 def test_a_lease_that_cannot_be_kept_is_over_here_before_it_is_in_the_store(
-    store: Faulty, lease: KeptLease, clock: Clock
+    store: Faulty, lease: RenewedLease, clock: Clock
 ) -> None:
     store.put(b"k", b"", lease.id)
     wait_for_keep_alive(store)
@@ -68,7 +68,7 @@ def test_a_lease_that_cannot_be_kept_is_over_here_before_it_is_in_the_store(
     assert store.get(b"k") is not None
 
 
-def test_what_is_over_stays_over(store: Faulty, lease: KeptLease, clock: Clock) -> None:
+def test_what_is_over_stays_over(store: Faulty, lease: RenewedLease, clock: Clock) -> None:
     clock.now_s += TTL_S * 0.95
     assert not lease.is_alive()
     store.keep_alive(lease.id)
@@ -76,7 +76,7 @@ def test_what_is_over_stays_over(store: Faulty, lease: KeptLease, clock: Clock) 
     assert not lease.is_alive()
 
 
-def test_a_short_cut_does_no_harm(store: Faulty, lease: KeptLease, clock: Clock) -> None:
+def test_a_short_cut_does_no_harm(store: Faulty, lease: RenewedLease, clock: Clock) -> None:
     store.cut = True
     clock.now_s += TTL_S / 2
     store.cut = False
@@ -85,20 +85,20 @@ def test_a_short_cut_does_no_harm(store: Faulty, lease: KeptLease, clock: Clock)
     assert lease.is_alive()
 
 
-def test_the_end_of_a_lease_in_the_store_is_noticed(store: Faulty, lease: KeptLease) -> None:
+def test_the_end_of_a_lease_in_the_store_is_noticed(store: Faulty, lease: RenewedLease) -> None:
     store.revoke(lease.id)
     until(lambda: not lease.is_alive())
 
 
 def test_the_end_of_the_store_is_the_end_of_the_lease(clock: Clock) -> None:
     store = LocalStore(clock)
-    with KeptLease(store, TTL_S, clock=clock) as lease:
+    with RenewedLease(store, TTL_S, clock=clock) as lease:
         store.close()
         until(lambda: not lease.is_alive())  # Though its time, which stands still, is not over.
 
 
 def test_closing_it_ends_all_that_was_held(store: Faulty, clock: Clock) -> None:
-    lease = KeptLease(store, TTL_S, clock=clock)
+    lease = RenewedLease(store, TTL_S, clock=clock)
     store.put(b"k", b"", lease.id)
     lease.close()
     lease.close()
@@ -107,7 +107,7 @@ def test_closing_it_ends_all_that_was_held(store: Faulty, clock: Clock) -> None:
 
 
 def test_closing_it_needs_no_store(store: Faulty, clock: Clock) -> None:
-    lease = KeptLease(store, TTL_S, clock=clock)
+    lease = RenewedLease(store, TTL_S, clock=clock)
     store.cut = True
     lease.close()
     assert not lease.is_alive()
@@ -125,5 +125,5 @@ def test_a_store_that_refuses_to_keep_a_lease_ends_it_quietly(
 
     monkeypatch.setattr(store, "keep_alive", refuse)
     monkeypatch.setattr(store, "revoke", refuse)
-    with KeptLease(store, TTL_S, clock=clock) as lease:
+    with RenewedLease(store, TTL_S, clock=clock) as lease:
         until(lambda: not lease.is_alive())

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 import pytest
 
-from duckraft.engine.consensus.coordination.lease_keeper import KeptLease
+from duckraft.engine.consensus.coordination.lease_keeper import RenewedLease
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.membership import Member, Membership, MemberState, Presence
 from duckraft.engine.consensus.coordination.store import Store
@@ -33,14 +33,14 @@ def cluster(store: Store) -> Membership:
 
 
 @pytest.fixture
-def lease(store: Store) -> Iterator[KeptLease]:
+def lease(store: Store) -> Iterator[RenewedLease]:
     """A node's lease."""
-    with KeptLease(store, 60) as lease:
+    with RenewedLease(store, 60) as lease:
         yield lease
 
 
 def test_members_are_listed_by_name_whether_they_are_there_or_not(
-    cluster: Membership, lease: KeptLease
+    cluster: Membership, lease: RenewedLease
 ) -> None:
     assert cluster.members() == ()
     assert cluster.join(replace(N1, number=0)) == N1
@@ -50,20 +50,20 @@ def test_members_are_listed_by_name_whether_they_are_there_or_not(
 
 
 def test_a_member_that_is_gone_still_belongs_to_the_cluster(
-    store: Store, cluster: Membership, lease: KeptLease
+    store: Store, cluster: Membership, lease: RenewedLease
 ) -> None:
     cluster.join(N1)
     first = cluster.announce(N1, lease)
     lease.close()
     assert cluster.members() == (Presence(N1, False, 0),)
-    with KeptLease(store, 60) as again:
+    with RenewedLease(store, 60) as again:
         second = cluster.announce(N1, again)
         assert second > first
         assert cluster.members() == (Presence(N1, True, second),)
 
 
 def test_a_member_that_comes_back_before_its_old_lease_is_over_stays(
-    store: Store, cluster: Membership, lease: KeptLease
+    store: Store, cluster: Membership, lease: RenewedLease
 ) -> None:
     cluster.join(N1)
     old = store.grant(60)
@@ -84,7 +84,7 @@ def test_a_member_may_move_but_not_change_what_it_is_to_do(cluster: Membership) 
     assert cluster.members()[0].member == replace(N1, address="elsewhere:1")
 
 
-def test_a_name_belongs_to_one_node(cluster: Membership, lease: KeptLease) -> None:
+def test_a_name_belongs_to_one_node(cluster: Membership, lease: RenewedLease) -> None:
     cluster.join(N1)
     impostor = replace(N1, id="id-3")
     for attempt in (lambda: cluster.join(impostor), lambda: cluster.announce(impostor, lease)):
@@ -94,7 +94,7 @@ def test_a_name_belongs_to_one_node(cluster: Membership, lease: KeptLease) -> No
     assert cluster.members() == (Presence(N1, False, 0),)
 
 
-def test_a_member_that_was_removed_is_gone_until_it_joins(cluster: Membership, lease: KeptLease) -> None:
+def test_a_member_that_was_removed_is_gone_until_it_joins(cluster: Membership, lease: RenewedLease) -> None:
     cluster.join(N1)
     cluster.announce(N1, lease)
     cluster.remove("n1")
@@ -124,7 +124,7 @@ def test_what_is_no_member_cannot_be_changed(cluster: Membership) -> None:
             attempt()
 
 
-def test_the_members_can_be_followed(cluster: Membership, lease: KeptLease) -> None:
+def test_the_members_can_be_followed(cluster: Membership, lease: RenewedLease) -> None:
     with cluster.follow() as following:
         cluster.join(N1)
         incarnation = cluster.announce(N1, lease)

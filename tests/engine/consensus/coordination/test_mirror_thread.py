@@ -8,7 +8,7 @@ import pytest
 
 from duckraft.engine.consensus.coordination.local_store import LocalStore
 from duckraft.engine.consensus.coordination.mirror import Mirror
-from duckraft.engine.consensus.coordination.mirror_thread import KeptMirror
+from duckraft.engine.consensus.coordination.mirror_thread import MirrorThread
 from duckraft.engine.errors import StoreUnavailableError
 from tests.engine.consensus.coordination.patience import until
 from tests.engine.consensus.coordination.subjects import Faulty
@@ -28,7 +28,7 @@ def test_the_latest_value_is_told_however_often_that_fails(monkeypatch: pytest.M
             raise ValueError("of a newer version")
 
     store.cut = True
-    with closing(KeptMirror("test", lambda: Mirror(store, b"", values), take)):
+    with closing(MirrorThread("test", lambda: Mirror(store, b"", values), take)):
         store.cut = False
         until(lambda: told == [{}] * 3)
         store.put(b"a", b"2")

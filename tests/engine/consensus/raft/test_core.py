@@ -94,7 +94,7 @@ def test_nobody_hurries_for_another_server_or_a_leader_that_is_back() -> None:
 def test_a_shorter_patience_holds_from_the_silence_on_that_is_going_on() -> None:
     first = Snapshot(0, 0, Membership(frozenset({1, 2})), b"")
     server = Raft(1, Settings(election_ticks=1000), random.Random(1), Persisted(HardState(), first))
-    server.go_by(Settings(election_ticks=5))
+    server.apply_settings(Settings(election_ticks=5))
     for _ in range(10):
         server.tick()
     assert isinstance(server.role, Candidate)
@@ -108,7 +108,7 @@ def test_a_leader_that_is_cut_off_steps_down_after_the_shorter_time_that_it_was_
     for pre in (True, False):
         server.step(VoteReply(2, 1, 1, True, pre))
     assert server.is_leader
-    server.go_by(Settings(election_ticks=5))
+    server.apply_settings(Settings(election_ticks=5))
     for _ in range(10):
         server.tick()
     assert not server.is_leader

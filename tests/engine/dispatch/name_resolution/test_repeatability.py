@@ -7,7 +7,7 @@ from collections.abc import Iterator
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.dispatch.name_resolution.repeatability import is_repeatable, moment_of
+from duckraft.engine.dispatch.name_resolution.repeatability import is_repeatable, version_stamp
 from duckraft.engine.session import Session
 
 
@@ -33,7 +33,7 @@ def session() -> Iterator[Session]:
 )
 def test_tables_are_the_same_until_they_are_changed(session: Session, sql: str) -> None:
     context = session.context
-    since = moment_of(context.gateway)
+    since = version_stamp(context.gateway)
     assert is_repeatable(context, sql, since)
     with context.gateway.versions.changing([1]):
         assert not is_repeatable(context, sql, since)
@@ -49,10 +49,10 @@ def test_tables_are_the_same_until_they_are_changed(session: Session, sql: str) 
     ],
 )
 def test_what_depends_on_more_is_not_repeated(session: Session, sql: str) -> None:
-    assert not is_repeatable(session.context, sql, moment_of(session.context.gateway))
+    assert not is_repeatable(session.context, sql, version_stamp(session.context.gateway))
 
 
 def test_a_temporary_view_may_read_anything(session: Session) -> None:
     with session.database.session() as other:
         other.execute("CREATE TEMP VIEW t AS SELECT random()")
-        assert not is_repeatable(other.context, "FROM t", moment_of(other.context.gateway))
+        assert not is_repeatable(other.context, "FROM t", version_stamp(other.context.gateway))

@@ -13,7 +13,7 @@ from duckraft.engine.errors import InternalError
 from duckraft.engine.executor.dml import load
 from duckraft.engine.gateway.participants import local
 from duckraft.engine.session import Session
-from duckraft.engine.storage import views
+from duckraft.engine.storage import arrow_views
 from tests.engine.gateway.support import contents, error_of, rows
 
 pytestmark = pytest.mark.slow
@@ -83,7 +83,7 @@ def test_an_unforeseen_fault_in_a_writer_is_raised_and_undone(
         raise RuntimeError("out of luck")
 
     with monkeypatch.context() as patch:
-        patch.setattr(load, "_arriving", broken)
+        patch.setattr(load, "_queued_batches", broken)
         with pytest.raises(InternalError, match="out of luck"):
             session.execute("INSERT INTO t SELECT range FROM range(50000)")
     assert rows(session, "SELECT count(*) FROM t") == [(0,)]
@@ -169,7 +169,7 @@ def test_batches_that_are_joined_keep_every_value(session: Session, monkeypatch:
 def test_bytes_beyond_the_reach_of_views_are_refused(
     session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(views, "REACH_BYTES", 100_000)
+    monkeypatch.setattr(arrow_views, "MAX_VIEW_BUFFER_BYTES", 100_000)
     session.execute("CREATE TABLE t (k INT, v BLOB) SHARD BY HASH (k)")
     error = error_of(session, "INSERT INTO t SELECT range, encode(repeat('x', 100)) FROM range(3000)")
     assert (error.sqlstate, '"v"' in error.message) == ("54000", True)

@@ -7,7 +7,7 @@ import pyarrow as pa
 import pytest
 
 from duckraft.engine.errors import InternalError
-from duckraft.engine.executor.dml.scatter import deal, scatter
+from duckraft.engine.executor.dml.scatter import scatter, scatter_round_robin
 
 ARRAYS = {
     "integers with nulls": pa.array([1, None, 3, None, 5, 6], pa.int64()),
@@ -57,7 +57,7 @@ def test_a_batch_for_one_shard_is_not_copied() -> None:
 def test_an_empty_batch_has_no_pieces() -> None:
     batch = pa.RecordBatch.from_arrays([pa.array([], pa.int32())], names=["a"])
     assert scatter(batch, np.array([], dtype=np.uint16), 4) == []
-    assert deal(batch, 0, 4) == []
+    assert scatter_round_robin(batch, 0, 4) == []
 
 
 def test_a_shard_that_the_table_does_not_have_is_a_bug() -> None:
@@ -70,7 +70,7 @@ def test_a_shard_that_the_table_does_not_have_is_a_bug() -> None:
 @pytest.mark.parametrize("dealt", [0, 1, 7])
 def test_rows_are_dealt_evenly_from_where_the_last_ones_ended(rows: int, dealt: int) -> None:
     batch = pa.RecordBatch.from_arrays([pa.array(range(rows))], names=["a"])
-    pieces = [(shard, piece.gathered()) for shard, piece in deal(batch, dealt, 4)]
+    pieces = [(shard, piece.gathered()) for shard, piece in scatter_round_robin(batch, dealt, 4)]
     assert sorted(value for _, piece in pieces for value in piece.column(0).to_pylist()) == list(range(rows))
     wanted = sorted((dealt + row) % 4 for row in range(rows))
     assert sorted(shard for shard, piece in pieces for _ in range(piece.num_rows)) == wanted

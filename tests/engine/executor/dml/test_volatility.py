@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from duckraft.engine.executor.dml.volatility import calls_unsteady_function
+from duckraft.engine.executor.dml.volatility import calls_volatile_function
 from duckraft.engine.gateway.binder import CONSISTENT
 from duckraft.engine.session import Session
 from tests.engine.gateway.support import rows
@@ -17,7 +17,7 @@ def test_every_function_that_is_not_consistent_is_known(session: Session) -> Non
         " AND function_type IN ('scalar', 'aggregate')",
     )
     assert found
-    assert [name for (name,) in found if not calls_unsteady_function(f"SELECT {name}()")] == []
+    assert [name for (name,) in found if not calls_volatile_function(f"SELECT {name}()")] == []
 
 
 @pytest.mark.parametrize(
@@ -30,4 +30,4 @@ def test_every_function_that_is_not_consistent_is_known(session: Session) -> Non
     ],
 )
 def test_calls_are_found_in_any_case_and_not_in_strings_and_comments(sql: str, calls: bool) -> None:
-    assert calls_unsteady_function(sql) == calls
+    assert calls_volatile_function(sql) == calls

@@ -8,10 +8,10 @@ import duckdb
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.executor.dml.volatility import calls_unsteady_function
+from duckraft.engine.executor.dml.volatility import calls_volatile_function
 from duckraft.engine.executor.queries.cacheable import Reads, reads_of
 from duckraft.engine.gateway.binder import CONSISTENT
-from duckraft.engine.parser.determinism import STEADY_FUNCTIONS
+from duckraft.engine.parser.determinism import STABLE_FUNCTIONS
 
 DEFINITIONS = """
     CREATE TABLE t (id INTEGER PRIMARY KEY, v INTEGER, twice AS (v * 2))
@@ -37,7 +37,7 @@ def defined() -> Iterator[Database]:
 
 
 def reads(database: Database, sql: str) -> Reads:
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return reads_of(connection, database.gateway.catalog, sql, has_foreign=True)
 
 
@@ -95,6 +95,6 @@ def test_duckdb_takes_the_listed_functions_for_steady_too() -> None:
     with duckdb.connect() as plain:
         listed = f"SELECT function_name, {CONSISTENT}, macro_definition FROM duckdb_functions()"
         for name, is_consistent, body in plain.execute(listed).fetchall():
-            if name in STEADY_FUNCTIONS:
+            if name in STABLE_FUNCTIONS:
                 assert is_consistent, name
-                assert not calls_unsteady_function((body or "").replace('"error"', "")), name
+                assert not calls_volatile_function((body or "").replace('"error"', "")), name

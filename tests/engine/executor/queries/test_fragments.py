@@ -17,7 +17,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.node_requests import Execute, Hint
 from duckraft.engine.session import Session
 from duckraft.engine.storage import buffered
-from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.engine.tasks import complete
 from tests.engine.executor.support import until
 
@@ -111,7 +111,7 @@ def test_moved_rows_need_a_table_only_if_they_are_many_and_go_with_the_snapshot(
     database: Database, room_bytes: int, kind: str, hint: Hint
 ) -> None:
     session, rows = on_snapshot(database), pa.table({"n": range(100)}).to_reader(10)
-    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
+    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{INPUT_ROWS}"'
     with patch.object(buffered, "_MOST_BYTES", room_bytes):
         assert (
             complete(session.submit([Execute(sql, None, Hint.MOVED_ROWS | hint)], None, rows)).rowcount == 100
@@ -134,7 +134,7 @@ def test_a_cancel_stops_the_arrival_of_moved_rows(database: Database) -> None:
         yield batch
         raise AssertionError("read after the cancel")
 
-    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{HANDED_IN}"'
+    sql = f'CREATE OR REPLACE TEMP TABLE temp."move_1" AS SELECT * FROM "{INPUT_ROWS}"'
     with pytest.raises(QueryCanceledError):
         complete(
             session.submit(

@@ -7,7 +7,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import NotSupportedError, ProgrammingError
 from duckraft.engine.executor.queries.lockable_rows import LockingQuery, locking_query
-from duckraft.engine.parser.locking import parse_row_locks
+from duckraft.engine.parser.locks import parse_row_locks
 from duckraft.engine.session import Session
 from duckraft.engine.types import Parameters
 

@@ -47,7 +47,7 @@ def funnelled(monkeypatch: pytest.MonkeyPatch) -> Iterator[Session]:
     with Database.open(shards=3) as database, database.session() as session:
         for statement in _SMALL.format(" SHARD BY HASH (k)").split(";"):
             session.execute(statement)
-        monkeypatch.setattr(memory._Room, "is_short", lambda *_, **__: True)
+        monkeypatch.setattr(memory._ShortagePredictor, "is_short", lambda *_, **__: True)
         yield session
 
 
@@ -103,7 +103,7 @@ def test_a_sort_spills_where_it_cannot_run_again(large: Database, tmp_path: Path
 def test_what_keeps_little_runs_by_its_plan(
     large: Database, monkeypatch: pytest.MonkeyPatch, query: str
 ) -> None:
-    monkeypatch.delattr(memory, "_run_funnelled")
+    monkeypatch.delattr(memory, "_run_single_stream")
     with large.session() as session:
         assert rows(session, query)
 
@@ -142,7 +142,7 @@ def test_a_query_that_draws_from_a_sequence_does_not_run_again(
         raise OperationalError("too little", sqlstate="53200")
 
     funnelled.execute("CREATE SEQUENCE numbers")
-    monkeypatch.setattr(memory._Room, "is_short", lambda *_, **__: False)
+    monkeypatch.setattr(memory._ShortagePredictor, "is_short", lambda *_, **__: False)
     monkeypatch.setattr(queries, "_run_attached", fail)
     assert rows(funnelled, "SELECT count(*) FROM shop.t") == [(5000,)]
     with pytest.raises(OperationalError, match="too little"):

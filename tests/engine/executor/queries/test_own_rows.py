@@ -218,7 +218,7 @@ def test_a_change_sees_no_half_of_what_others_commit_while_it_looks(
         home.setdefault(shard, []).append(number)
     (written, taken, *_), (given, *_) = list(home.values())[:2]
     with session.database.session() as other:
-        show_own = SessionTransactions.show_own
+        show_own = SessionTransactions.overlay_own_writes
 
         def move_meanwhile(transactions: SessionTransactions, text: str) -> None:
             show_own(transactions, text)
@@ -228,7 +228,7 @@ def test_a_change_sees_no_half_of_what_others_commit_while_it_looks(
 
         session.execute("BEGIN")
         session.execute(f"UPDATE unique_k SET v = v + 100 WHERE k = {written}")
-        monkeypatch.setattr(SessionTransactions, "show_own", move_meanwhile)
+        monkeypatch.setattr(SessionTransactions, "overlay_own_writes", move_meanwhile)
         session.execute("INSERT INTO seen SELECT sum(v) FROM unique_k")
         monkeypatch.undo()
         session.execute("COMMIT")

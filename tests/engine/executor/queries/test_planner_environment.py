@@ -46,7 +46,7 @@ def database():
 
 @pytest.fixture
 def session(database, monkeypatch):
-    monkeypatch.delattr(queries, "_as_written")  # It would hide a plan that fails.
+    monkeypatch.delattr(queries, "_run_original")  # It would hide a plan that fails.
     with database.session() as session:
         yield session
 

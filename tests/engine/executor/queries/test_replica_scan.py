@@ -11,10 +11,10 @@ from types import SimpleNamespace
 import pytest
 
 from duckraft.engine.errors import DataError, OperationalError, QueryCanceledError
-from duckraft.engine.planner import spreading
+from duckraft.engine.planner import replica_scan_cost
 from duckraft.engine.session import Session
 from tests.engine.planner.distributed.estimates import JOINS, favoring
-from tests.engine.replication.helping import Helping
+from tests.engine.replication.helper_nodes import Helping
 from tests.engine.replication.in_process import Members, wait_for
 
 GROUPS = "SELECT g, count(*), sum(k) FROM t GROUP BY g ORDER BY g"
@@ -219,7 +219,7 @@ def test_one_node_reads_alone_where_others_would_not_help(
 def test_by_default_only_other_machines_help_with_a_large_query(
     helping: Helping, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(spreading, "LEAST_BYTES", 1)
+    monkeypatch.setattr(replica_scan_cost, "LEAST_BYTES", 1)
     session.execute("RESET duckraft_binding")
     session.execute(GROUPS).close()
     assert helping.asked

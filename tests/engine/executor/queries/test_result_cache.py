@@ -28,7 +28,7 @@ from duckraft.engine.storage.returning import texts
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.cluster.distributed.in_process import InProcess
 from tests.engine.replication.in_process import Members
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.slow
 

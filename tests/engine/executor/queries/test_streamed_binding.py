@@ -38,7 +38,7 @@ def tables(session: Session) -> None:
 
 def left_behind(database: Database, session: Session) -> tuple[list[object], list[object], list[str]]:
     """What a statement may have left: tables in the gateway's memory, registered relations, threads."""
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         kept = duck.rows(
             connection,
             "SELECT table_name FROM system.main.duckdb_tables() WHERE table_name SIMILAR TO '(moved|keys)_.*'",

@@ -271,7 +271,7 @@ def test_a_cancel_and_a_timeout_reach_the_primary(node: Node, replica: Session) 
 
 @pytest.mark.quick
 def test_a_primary_that_does_not_answer_is_given_up(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(primary_session, "_PATIENCE_S", 0.05)
+    monkeypatch.setattr(primary_session, "_CANCEL_TIMEOUT_S", 0.05)
     node.ignores_cancel = True
     node.hangs = "INSERT"
     with Beside(node.database, "INSERT INTO t VALUES (4, 'd')") as other:

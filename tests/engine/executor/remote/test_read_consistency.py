@@ -22,7 +22,7 @@ def test_a_strong_read_of_another_node_than_the_primary_has_to_ask(node: Node) -
     assert reads.is_met(there)
     reads.consistency = Consistency.EVENTUAL
     assert reads.is_met(here)
-    reads.notice_change()
+    reads.record_write()
     assert not reads.is_met(here)
     reads.consistency = Consistency.WEAK
     assert reads.is_met(here)

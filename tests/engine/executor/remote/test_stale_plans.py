@@ -26,7 +26,7 @@ def behind(groups, monkeypatch):
             node.waits.append("definitions")
             one = node.primary.catalog.grouped["main", "u"]
             gateway.catalogs.adopt(gateway.catalog.with_grouped(one))
-            gateway.views.show_over_groups([one])
+            gateway.views.create_stubs([one])
 
         node.primary.session().execute(CREATE.format("east, west"))
         catch_up()
@@ -98,6 +98,6 @@ def test_a_table_is_used_only_when_the_node_shows_it(behind, monkeypatch) -> Non
     )
     new = node.primary.catalog.grouped["main", "v"]
     gateway.catalogs.adopt(gateway.catalog.with_grouped(new))
-    monkeypatch.setattr(schema_changes.Retry, "pause", lambda _: gateway.views.show_over_groups([new]))
+    monkeypatch.setattr(schema_changes.Retry, "pause", lambda _: gateway.views.create_stubs([new]))
     session.execute("INSERT INTO v DEFAULT VALUES")
     assert session.execute("FROM v WHERE id = 7").fetchall() == [(7,)]

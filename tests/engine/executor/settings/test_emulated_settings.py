@@ -26,7 +26,7 @@ pytestmark = pytest.mark.sql
 def test_one_without_effect_says_so_and_duckdb_keeps_its_value(session: Session, sql: str, name: str) -> None:
     asked = f"SELECT current_setting('{name}')"
     shown = rows(session, asked)  # A session's own connection gives the Arrow that DuckDB's client does.
-    with session.database.gateway.asking() as connection:
+    with session.database.gateway.internal_connection() as connection:
         before = duck.rows(connection, asked)
         session.execute(sql)
         assert duck.rows(connection, asked) == before

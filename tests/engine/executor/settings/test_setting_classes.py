@@ -44,7 +44,7 @@ HARMFUL = {
 
 def of_instance(database: Database) -> list[tuple[object, ...]]:
     """The settings as a connection has them that belongs to no session."""
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return duck.rows(connection, LISTED)
 
 

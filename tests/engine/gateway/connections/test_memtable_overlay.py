@@ -55,7 +55,7 @@ def pinned(database):
     """Has every shard look as it does during a checkpoint, and fails whatever would wait for that."""
 
     def refuse(memtable):
-        assert not memtable.is_held_up()
+        assert not memtable.is_flush_blocked()
 
     with ExitStack() as stack:
         stack.enter_context(patch.object(Memtable, "wait_for_pin", refuse))

@@ -131,7 +131,7 @@ def unrouted(session: Session, sql: str, parameters: Parameters = None) -> Plan:
     before = context.allowed_tiers
     context.allowed_tiers = (before or frozenset(Tier)) - {Tier.ROUTE}
     try:
-        return queries.plan_anew(context, sql, parameters)
+        return queries.plan_uncached(context, sql, parameters)
     finally:
         context.allowed_tiers = before
 
@@ -219,7 +219,7 @@ def test_a_text_over_views_sees_own_rows(query: str, session: Session) -> None:
     gateway = session.context.connections.gateway
     with begun(session, changes) as writers:
         with closing(overlay_of(session, writers)) as overlay:
-            overlay.show_reached(query)
+            overlay.overlay_tables(query)
             inside = duck.rows(gateway, query)
         assert left_behind(session) == []
         with session.database.session() as other:
@@ -239,7 +239,7 @@ def test_temporary_views_and_macros_of_the_session_see_own_rows(session: Session
         begun(session, CHANGES) as writers,
         closing(overlay_of(session, writers)) as overlay,
     ):
-        overlay.show_reached(query)
+        overlay.overlay_tables(query)
         inside = duck.rows(gateway, query)
     assert inside == rows(session, query)
     assert inside[0][1] == 1000
@@ -252,7 +252,7 @@ def test_a_temporary_table_still_hides_the_table_of_its_name(session: Session) -
         begun(session, CHANGES) as writers,
         closing(overlay_of(session, writers)) as overlay,
     ):
-        overlay.show_reached("FROM t")
+        overlay.overlay_tables("FROM t")
         assert duck.rows(gateway, "FROM t") == [(42,)]
         assert duck.rows(gateway, "SELECT max(k) FROM memory.main.t") == [(1000,)]
 
@@ -288,7 +288,7 @@ def test_only_tables_that_were_changed_are_fetched(session: Session) -> None:
 
 def count_on(session: Session, *numbers: int) -> int:
     """The number of rows of t on some shards, as committed."""
-    with session.database.gateway.asking() as connection:
+    with session.database.gateway.internal_connection() as connection:
         return sum(
             duck.rows(connection, f"SELECT count(*) FROM duckraft_s{number}.main.t")[0][0]
             for number in numbers
@@ -365,7 +365,7 @@ def test_an_overlay_works_inside_a_transaction_of_the_gateway(session: Session) 
         duck.execute(gateway, "BEGIN")
         one = in_order(seen(session, writers, query))
         overlay = overlay_of(session, writers)
-        overlay.show_reached(query)
+        overlay.overlay_tables(query)
         assert in_order(duck.rows(gateway, query)) == one
         duck.execute(gateway, "ROLLBACK")
         overlay.close()

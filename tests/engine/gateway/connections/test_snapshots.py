@@ -65,9 +65,9 @@ def test_a_snapshot_that_is_stopped_as_it_is_taken_leaves_no_transaction_open(
     def look(*_: object) -> None:
         raise QueryCanceledError("stopped")
 
-    monkeypatch.setattr(snapshots, "look", look)
+    monkeypatch.setattr(snapshots, "start_snapshot", look)
     connections = session.context.connections
-    with pytest.raises(QueryCanceledError), connections.snapshots.one_moment():
+    with pytest.raises(QueryCanceledError), connections.snapshots.consistent_snapshot():
         pass
     duck.execute(connections.gateway, "BEGIN")
 

@@ -6,7 +6,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.engine.session import Session
-from duckraft.engine.transactions import waiting
+from duckraft.engine.transactions import lock_manager
 from tests.configurations.groups import with_groups
 from tests.engine.executor.support import Beside, until
 from tests.engine.gateway.support import error_of, rows
@@ -169,7 +169,7 @@ def test_a_deadlock_over_tables_is_detected(database: Database, session: Session
 def test_others_pass_ddl_that_waits_for_all_transactions(
     database: Database, session: Session, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(waiting, "YIELD_S", 0.0)
+    monkeypatch.setattr(lock_manager, "YIELD_S", 0.0)
     session.execute("CREATE MACRO m() AS 1")
     reader = run(database.session(), "BEGIN ISOLATION LEVEL REPEATABLE READ", "FROM t")
     with Beside(database, "DROP MACRO m") as ddl:

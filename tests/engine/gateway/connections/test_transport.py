@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.database import Database
-from duckraft.engine.gateway.connections.transport import arrived, can_be_carried, leaving
+from duckraft.engine.gateway.connections.transport import decoding_list, encoding_list, is_transferable
 from duckraft.engine.session import Session
 from duckraft.engine.storage import duck
 from duckraft.engine.types import Column
@@ -51,7 +51,7 @@ def streamed(session: Session) -> Session:
 
 def all_types(database: Database) -> list[str]:
     """The names of the columns of DuckDB's own table of all types."""
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         return [name for name, *_ in duck.rows(connection, "DESCRIBE FROM test_all_types()")]
 
 
@@ -81,12 +81,12 @@ def test_values_that_arrow_would_change_arrive_as_they_were(value: str, streamed
 
 def test_a_state_that_nothing_can_make_again_is_not_carried() -> None:
     state = [Column("s", "AGGREGATE_STATE")]
-    assert not can_be_carried(state, {})
-    assert can_be_carried(state, {"s": "again({0})"})
-    assert arrived(state, {"s": "again({0})"}) == 'again("s") AS "s"'
+    assert not is_transferable(state, {})
+    assert is_transferable(state, {"s": "again({0})"})
+    assert decoding_list(state, {"s": "again({0})"}) == 'again("s") AS "s"'
 
 
 def test_words_in_quotes_are_no_types() -> None:
     columns = [Column("v", 'STRUCT("UNION(x)" INTEGER)')]
-    assert can_be_carried(columns, {})
-    assert leaving(columns) == arrived(columns, {}) == '"v"'
+    assert is_transferable(columns, {})
+    assert encoding_list(columns) == decoding_list(columns, {}) == '"v"'

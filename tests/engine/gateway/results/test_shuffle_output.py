@@ -7,7 +7,7 @@ import pytest
 
 from duckraft.engine.errors import OperationalError
 from duckraft.engine.gateway.results import shuffle_output
-from duckraft.engine.gateway.results.shuffle_output import OfferedRows, fetched
+from duckraft.engine.gateway.results.shuffle_output import ShuffleOutput, read_pieces
 
 SCHEMA = pa.schema([("a", pa.int64())])
 
@@ -16,25 +16,25 @@ SCHEMA = pa.schema([("a", pa.int64())])
 def rows(tmp_path, monkeypatch):
     """Ten batches in two parts, most of them in the file."""
     monkeypatch.setattr(shuffle_output, "_IN_MEMORY_BYTES", 1000)
-    rows = OfferedRows(tmp_path)
+    rows = ShuffleOutput(tmp_path)
     rows.fill(SCHEMA, ((number % 2, pa.record_batch([[number] * 20], SCHEMA)) for number in range(10)))
     yield rows
     rows.close()
 
 
 def test_each_part_is_there_for_several_readers_at_a_time(rows) -> None:
-    pairs = zip(fetched([rows.pieces(1)]), fetched([rows.pieces(1), rows.pieces(0)]), strict=False)
+    pairs = zip(read_pieces([rows.pieces(1)]), read_pieces([rows.pieces(1), rows.pieces(0)]), strict=False)
     assert all(one.equals(other) for one, other in pairs)
-    values = fetched([rows.pieces(1), rows.pieces(0)]).read_all()["a"].to_pylist()
+    values = read_pieces([rows.pieces(1), rows.pieces(0)]).read_all()["a"].to_pylist()
     assert values == [number for number in (1, 3, 5, 7, 9, 0, 2, 4, 6, 8) for _ in range(20)]
 
 
 def test_a_part_without_rows_has_the_columns(rows) -> None:
-    assert fetched([rows.pieces(5)]).read_all().equals(SCHEMA.empty_table())
+    assert read_pieces([rows.pieces(5)]).read_all().equals(SCHEMA.empty_table())
 
 
 def test_rows_that_were_taken_away_do_not_look_like_the_end(rows) -> None:
-    reader = fetched([rows.pieces(0)])
+    reader = read_pieces([rows.pieces(0)])
     rows.close()
     with pytest.raises(OperationalError, match="no longer available"):
         reader.read_all()

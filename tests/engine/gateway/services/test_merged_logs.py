@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from duckraft.engine.backup import shipping
+from duckraft.engine.backup import shipper
 from duckraft.engine.catalog.store import CatalogStore, encode
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error, OperationalError
@@ -38,7 +38,7 @@ def test_after_kills_in_the_middle_of_commits_the_archive_has_what_recovery_has_
 def test_a_checkpoint_leaves_in_the_log_what_is_not_in_the_spool(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(shipping, "INTERVAL_S", 1000)
+    monkeypatch.setattr(shipper, "INTERVAL_S", 1000)
     with open_archived(tmp_path, TABLE, shards=1) as database:
         session, log = database.session(), wal_of(database)
         session.execute("INSERT INTO t VALUES (1)")

@@ -5,13 +5,13 @@ from __future__ import annotations
 from duckraft.engine.catalog.alert_rules import AlertRule
 from duckraft.engine.monitoring.alerts.board import HISTORY, AlertBoard
 from duckraft.engine.monitoring.alerts.snapshots import decode, encode
-from duckraft.engine.monitoring.alerts.states import AlertEvent, Look
+from duckraft.engine.monitoring.alerts.states import AlertEvent, Evaluation
 
 LAG, DISK = AlertRule("Lag", "lag > 5"), AlertRule("disk", "free < 5")
-TRUE, FALSE = Look(True, "7"), Look()
+TRUE, FALSE = Evaluation(True, "7"), Evaluation()
 
 
-def look(board: AlertBoard, rule: AlertRule, found: Look, now: float) -> AlertEvent | None:
+def look(board: AlertBoard, rule: AlertRule, found: Evaluation, now: float) -> AlertEvent | None:
     return board.note(rule, found, now, is_silenced=False)
 
 

@@ -10,12 +10,12 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from duckraft.engine.admin.system_tables.registry import OF_THIS_NODE
+from duckraft.engine.admin.system_tables.registry import LOCAL_TABLES
 from duckraft.engine.catalog.alert_rules import AlertRule
 from duckraft.engine.consensus.coordination.groups import GroupRecords
 from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
-from duckraft.engine.monitoring.alerts.builtin import BUILT_IN, OF_CLUSTERS
+from duckraft.engine.monitoring.alerts.builtin import BUILT_IN, CLUSTER_RULES
 from duckraft.engine.monitoring.alerts.conditions import Conditions, check
 from duckraft.engine.session import Session
 from duckraft.engine.types import Row
@@ -39,7 +39,7 @@ def test_a_database_that_is_well_has_no_alert(database: Database, rule: AlertRul
 def _firing(database: Database) -> set[str]:
     """The rules about nodes that are true now."""
     conditions = Conditions(lambda _: database.session())
-    return {rule.name for rule in OF_CLUSTERS if conditions.look(rule).is_true}
+    return {rule.name for rule in CLUSTER_RULES if conditions.look(rule).is_true}
 
 
 def test_nodes_that_join_are_no_trouble_and_nodes_that_are_gone_are(database: Database) -> None:
@@ -112,7 +112,7 @@ def test_what_takes_long_on_another_node_is_found(database: Database, session: S
     session.execute("BEGIN")
     cluster = FakeCluster()
     table = "transactions" if name == "old_transaction" else "sessions"
-    cluster.elsewhere = {"n2": [_long_ago(row) for row in OF_THIS_NODE[table].contents(database.gateway)]}
+    cluster.elsewhere = {"n2": [_long_ago(row) for row in LOCAL_TABLES[table].contents(database.gateway)]}
     assert not Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
     database.gateway.cluster = cluster
     assert Conditions(lambda _: database.session()).look(BUILT_IN[name]).is_true
@@ -124,7 +124,7 @@ def test_a_subscription_is_no_long_statement(database: Database, session: Sessio
     session.statement = "subscribe to t"
     database.gateway.cluster = cluster = FakeCluster()
     cluster.elsewhere = {
-        "n2": [_long_ago(row) for row in OF_THIS_NODE["sessions"].contents(database.gateway)]
+        "n2": [_long_ago(row) for row in LOCAL_TABLES["sessions"].contents(database.gateway)]
     }
     look = Conditions(lambda _: database.session()).look(BUILT_IN["long_statement"])
     assert (look.is_true, look.error) == (False, "")

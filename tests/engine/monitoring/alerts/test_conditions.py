@@ -9,7 +9,7 @@ from duckraft.engine.database import Database
 from duckraft.engine.errors import Error
 from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.monitoring.alerts import conditions
-from duckraft.engine.monitoring.alerts.conditions import Conditions, check, question
+from duckraft.engine.monitoring.alerts.conditions import Conditions, check, condition_query
 from duckraft.engine.session import Session
 
 
@@ -69,7 +69,7 @@ def test_a_session_that_could_not_begin_as_it_must_is_not_used(
     database: Database, looking: Conditions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patched:
-        patched.setattr(conditions, "_BEGINNING", ("FROM nowhere",))
+        patched.setattr(conditions, "_SESSION_SETUP", ("FROM nowhere",))
         assert "nowhere" in looking.look(AlertRule("a", "true")).error
         assert database.gateway.sessions.members() == []
     assert looking.look(AlertRule("a", "true")).is_true
@@ -112,4 +112,4 @@ def test_what_can_never_be_looked_at_is_refused(
 
 
 def test_a_comment_at_the_end_hides_nothing() -> None:
-    assert question("x > 1 -- why") == "SELECT (x > 1 -- why\n), (x)"
+    assert condition_query("x > 1 -- why") == "SELECT (x > 1 -- why\n), (x)"

@@ -11,7 +11,7 @@ import pytest
 from duckraft.engine.catalog.alert_rules import Level
 from duckraft.engine.monitoring.alerts import notifications
 from duckraft.engine.monitoring.alerts.notifications import Notifications
-from duckraft.engine.monitoring.alerts.states import AlertEvent, Happening
+from duckraft.engine.monitoring.alerts.states import AlertEvent, AlertEventKind
 
 SOON_S = 20.0
 
@@ -20,7 +20,7 @@ def notified(url: str = "") -> Notifications:
     return Notifications(lambda: url, lambda *_: None)
 
 
-def event(number: int = 1, happening: Happening = Happening.FIRED) -> AlertEvent:
+def event(number: int = 1, happening: AlertEventKind = AlertEventKind.FIRED) -> AlertEvent:
     return AlertEvent(number, f"a{number}", Level.ERROR, happening, None, "why", number)
 
 
@@ -42,7 +42,7 @@ def test_a_callback_that_fails_hears_of_the_next_event(caplog: pytest.LogCapture
 def test_a_callback_that_hangs_holds_up_nobody(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(notifications, "WAITING", 2)
+    monkeypatch.setattr(notifications, "MAX_QUEUED", 2)
     monkeypatch.setattr(notifications, "_LAST_S", 0.0)
     told, heard = notified(), queue.Queue[AlertEvent]()
     is_called, hangs = threading.Event(), threading.Event()
@@ -76,7 +76,7 @@ def test_the_log_has_the_level_of_the_alert(caplog: pytest.LogCaptureFixture) ->
     caplog.set_level(logging.INFO, "duckraft.alerts")
     told = notified()
     told.tell(event())
-    told.tell(event(happening=Happening.RESOLVED))
+    told.tell(event(happening=AlertEventKind.RESOLVED))
     assert [(one.levelname, one.getMessage()) for one in caplog.records] == [
         ("ERROR", "alert a1 fired: why"),
         ("INFO", "alert a1 resolved: why"),

@@ -9,11 +9,11 @@ import pytest
 from duckraft.engine.catalog.alert_rules import Level
 from duckraft.engine.monitoring.alerts import outbox
 from duckraft.engine.monitoring.alerts.outbox import Outbox
-from duckraft.engine.monitoring.alerts.states import AlertEvent, Happening
+from duckraft.engine.monitoring.alerts.states import AlertEvent, AlertEventKind
 
 
 def event(at: float) -> AlertEvent:
-    return AlertEvent(at, f"a{at:g}", Level.ERROR, Happening.FIRED, None, "why", at)
+    return AlertEvent(at, f"a{at:g}", Level.ERROR, AlertEventKind.FIRED, None, "why", at)
 
 
 @pytest.fixture
@@ -56,7 +56,7 @@ def test_what_nobody_took_within_an_hour_is_given_up(waiting: Outbox) -> None:
 
 
 def test_only_the_latest_of_an_alert_waits(waiting: Outbox) -> None:
-    sent, over = event(1), replace(event(1), at=3, event=Happening.RESOLVED)
+    sent, over = event(1), replace(event(1), at=3, event=AlertEventKind.RESOLVED)
     waiting.add(over)
     assert waiting.due(now=3) == (event(2), over)
     waiting.taken((sent,))
@@ -66,7 +66,7 @@ def test_only_the_latest_of_an_alert_waits(waiting: Outbox) -> None:
 def test_memory_is_bounded(waiting: Outbox) -> None:
     for at in range(3, 2000):
         waiting.add(event(at))
-    assert len(waiting.due(now=2000)) == outbox.WAITING
+    assert len(waiting.due(now=2000)) == outbox.MAX_QUEUED
 
 
 def test_the_backoff_survives_any_number_of_failures(waiting: Outbox) -> None:

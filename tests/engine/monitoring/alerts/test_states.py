@@ -12,19 +12,19 @@ from hypothesis import strategies as st
 from duckraft.engine.catalog.alert_rules import AlertRule, Level
 from duckraft.engine.monitoring.alerts.states import (
     AlertEvent,
+    AlertEventKind,
     AlertState,
-    Happening,
-    Look,
+    Evaluation,
     State,
     next_state,
 )
 
 RULE = AlertRule("lag", "(SELECT max(lag_s) FROM duckraft.replicas) > 5", 30_000, Level.ERROR, "behind")
-TRUE, FALSE, BROKEN = Look(True, "7"), Look(False, "1"), Look(error="no such table")
+TRUE, FALSE, BROKEN = Evaluation(True, "7"), Evaluation(False, "1"), Evaluation(error="no such table")
 
 
 def after(
-    looks: Iterable[tuple[float, Look]], rule: AlertRule = RULE, silent: range = range(0)
+    looks: Iterable[tuple[float, Evaluation]], rule: AlertRule = RULE, silent: range = range(0)
 ) -> tuple[list[State], list[AlertEvent]]:
     """The states behind looks at these times, and what was told. silent: when nothing is."""
     state: AlertState | None = None
@@ -41,8 +41,8 @@ def test_it_fires_once_when_its_condition_was_true_for_long_enough_and_is_resolv
     states, events = after(looks)
     assert states == ["ok", "pending", "pending", "firing", "firing", "ok", "ok"]
     assert events == [
-        AlertEvent(40, "lag", Level.ERROR, Happening.FIRED, "7", "behind: 7", began_at=10),
-        AlertEvent(60, "lag", Level.ERROR, Happening.RESOLVED, "1", "behind: 7", began_at=10),
+        AlertEvent(40, "lag", Level.ERROR, AlertEventKind.FIRED, "7", "behind: 7", began_at=10),
+        AlertEvent(60, "lag", Level.ERROR, AlertEventKind.RESOLVED, "1", "behind: 7", began_at=10),
     ]
 
 
@@ -65,7 +65,7 @@ def test_a_condition_that_cannot_be_looked_at_is_told_once() -> None:
 def test_an_alert_that_cannot_be_looked_at_for_a_while_does_not_fire_twice() -> None:
     states, events = after([(0, TRUE), (30, TRUE), (40, BROKEN), (50, TRUE), (60, BROKEN), (70, FALSE)])
     assert states == ["pending", "firing", "failing", "firing", "failing", "ok"]
-    told = [event.event for event in events if event.event is not Happening.FAILED]
+    told = [event.event for event in events if event.event is not AlertEventKind.FAILED]
     assert told == ["fired", "resolved"]
 
 
@@ -96,26 +96,26 @@ def test_a_clock_that_is_set_back_lengthens_the_wait_and_no_more() -> None:
 @pytest.mark.parametrize(
     ("rule", "look", "message"),
     [
-        (RULE, Look(True), "behind"),
+        (RULE, Evaluation(True), "behind"),
         (replace(RULE, message="{value} s behind"), TRUE, "7 s behind"),
-        (replace(RULE, message="{value} s behind"), Look(True), "… s behind"),
+        (replace(RULE, message="{value} s behind"), Evaluation(True), "… s behind"),
         (replace(RULE, message=""), TRUE, f"{RULE.condition}: 7"),
         (RULE, BROKEN, "no such table"),
     ],
 )
-def test_the_message_says_what_is_wrong(rule: AlertRule, look: Look, message: str) -> None:
+def test_the_message_says_what_is_wrong(rule: AlertRule, look: Evaluation, message: str) -> None:
     assert next_state(rule, None, look, 0)[0].message == message
 
 
 @pytest.mark.slow
 @given(st.lists(st.tuples(st.integers(-5, 40), st.sampled_from([TRUE, FALSE, BROKEN]), st.booleans())))
-def test_fired_and_resolved_take_turns_whatever_happens(steps: list[tuple[int, Look, bool]]) -> None:
+def test_fired_and_resolved_take_turns_whatever_happens(steps: list[tuple[int, Evaluation, bool]]) -> None:
     state, now, told = None, 1000, []
     for later, look, is_silenced in steps:
         now += later
         state, event = next_state(RULE, state, look, now, is_silenced=is_silenced)
-        if event is not None and event.event is not Happening.FAILED:
+        if event is not None and event.event is not AlertEventKind.FAILED:
             told.append(event.event)
-    assert told == [Happening.FIRED, Happening.RESOLVED] * (len(told) // 2) + [Happening.FIRED] * (
-        len(told) % 2
-    )
+    assert told == [AlertEventKind.FIRED, AlertEventKind.RESOLVED] * (len(told) // 2) + [
+        AlertEventKind.FIRED
+    ] * (len(told) % 2)

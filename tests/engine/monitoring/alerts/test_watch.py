@@ -14,7 +14,7 @@ from duckraft.engine.catalog.alert_rules import AlertRule, AlertRules
 from duckraft.engine.database import Database
 from duckraft.engine.monitoring.alerts.builtin import BUILT_IN
 from duckraft.engine.monitoring.alerts.conditions import Conditions
-from duckraft.engine.monitoring.alerts.states import AlertEvent, Look
+from duckraft.engine.monitoring.alerts.states import AlertEvent, Evaluation
 from duckraft.engine.monitoring.alerts.watch import AlertWatch
 from duckraft.engine.session import Session
 
@@ -94,12 +94,12 @@ def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
     database: Database, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A busy machine can hold up any look."""
-    late = Look(error="statement timeout", was_cut_short=True)
-    looks = [late, Look(), late, late, late, Look()]
+    late = Evaluation(error="statement timeout", was_cut_short=True)
+    looks = [late, Evaluation(), late, late, late, Evaluation()]
     conditions = Conditions(lambda _: database.session())
     patience: list[bool] = []
 
-    def look(_: AlertRule, *, patiently: bool) -> Look:
+    def look(_: AlertRule, *, patiently: bool) -> Evaluation:
         patience.append(patiently)
         return looks.pop(0)
 
@@ -111,7 +111,7 @@ def test_only_a_rule_that_takes_too_long_twice_in_a_row_fails(
     while looks:
         left = len(looks)
         while len(looks) == left:
-            watch._look_round(conditions)
+            watch._tick(conditions)
         state = watch.board.state("a")
         states.append(None if state is None else state.state.value)
     assert states == [None, "ok", "ok", "failing", "failing", "ok"]
@@ -124,14 +124,16 @@ def test_rules_about_an_archive_are_looked_at_often_only_where_there_is_one(
     looked: list[str] = []
     with Database.open(tmp_path / "data") as database:
         conditions, watch = Conditions(lambda _: database.session()), database.gateway.alerts
-        monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+        monkeypatch.setattr(
+            conditions, "look", lambda rule, patiently: looked.append(rule.key) or Evaluation()
+        )
         monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
         watch.often_s = 0.0
         for _ in range(3):
-            watch._look_round(conditions)
+            watch._tick(conditions)
         assert looked.count("archive_gap") == 1
         database.backups.configure(str(tmp_path / "archive"))
-        watch._look_round(conditions)
+        watch._tick(conditions)
         assert looked.count("archive_gap") == 2
 
 
@@ -144,18 +146,18 @@ def test_a_built_in_rule_that_was_altered_is_looked_at_as_often_as_any(
         Conditions(lambda _: database.session()),
         AlertWatch(lambda: rules, None, lambda: False),
     )
-    monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Look())
+    monkeypatch.setattr(conditions, "look", lambda rule, patiently: looked.append(rule.key) or Evaluation())
     monkeypatch.setattr("duckraft.engine.monitoring.alerts.watch._SHARE", 0)
-    watch.often_s, watch.moot = 0.0, lambda: BUILT_IN
+    watch.often_s, watch.inactive_rules = 0.0, lambda: BUILT_IN
     for _ in range(3):
-        watch._look_round(conditions)
+        watch._tick(conditions)
     assert (looked.count("disk_full"), looked.count("archive_gap")) == (3, 1)
 
 
 def test_rules_are_looked_at_though_nobody_can_tell_which_are_moot(
     session: Session, database: Database, told: queue.Queue[AlertEvent], tmp_path: Path
 ) -> None:
-    database.gateway.alerts.moot = (tmp_path / "gone").read_text
+    database.gateway.alerts.inactive_rules = (tmp_path / "gone").read_text
     session.execute("CREATE ALERT a WHEN 1 > 0")
     assert told.get(timeout=SOON_S).event == "fired"
 
@@ -167,12 +169,12 @@ def test_who_is_relieved_while_it_looks_tells_nothing(
     watch = AlertWatch(lambda: rules, None, lambda: False)
     conditions = Conditions(lambda _: database.session())
 
-    def look(_: AlertRule, *, patiently: bool) -> Look:
+    def look(_: AlertRule, *, patiently: bool) -> Evaluation:
         watch.is_on_duty = lambda: False
-        return Look(is_true=True)
+        return Evaluation(is_true=True)
 
     monkeypatch.setattr(conditions, "look", look)
-    watch._look_round(conditions)
+    watch._tick(conditions)
     assert watch.board.history() == []
 
 
@@ -184,9 +186,9 @@ def test_each_node_tells_that_there_is_no_primary(
     nodes[1].is_on_duty = lambda: False
     nodes[0].share = lambda: nodes[1].adopt(nodes[0].board.snapshot())
     conditions = Conditions(lambda _: database.session())
-    monkeypatch.setattr(conditions, "look", lambda *_, **__: Look(is_true=True))
+    monkeypatch.setattr(conditions, "look", lambda *_, **__: Evaluation(is_true=True))
     for node in reversed(nodes):
-        node._look_round(conditions)
+        node._tick(conditions)
     for node in nodes:
         assert sorted((one.name, one.event) for one in node.board.history()) == [
             ("a", "fired"),

@@ -10,18 +10,20 @@ import pytest
 
 from duckraft.engine.catalog.alert_rules import Level
 from duckraft.engine.monitoring.alerts import outbox, webhook
-from duckraft.engine.monitoring.alerts.states import AlertEvent, Happening
+from duckraft.engine.monitoring.alerts.states import AlertEvent, AlertEventKind
 from duckraft.engine.monitoring.alerts.webhook import Origin, Webhook, _request, payload, post
 from duckraft.engine.session import Session
 from tests.engine.monitoring.alerts.receiver import receiver
 
 SOON_S = 20.0
-FIRED = AlertEvent(1_700_000_000.5, "Lag", Level.ERROR, Happening.FIRED, "7", "behind: 7", 1_699_999_970.0)
+FIRED = AlertEvent(
+    1_700_000_000.5, "Lag", Level.ERROR, AlertEventKind.FIRED, "7", "behind: 7", 1_699_999_970.0
+)
 
 
 def test_the_message_is_that_of_alertmanager() -> None:
     over = AlertEvent(
-        1_700_000_060.0, "Lag", Level.ERROR, Happening.RESOLVED, None, "behind: 7", 1_699_999_970.0
+        1_700_000_060.0, "Lag", Level.ERROR, AlertEventKind.RESOLVED, None, "behind: 7", 1_699_999_970.0
     )
     message = payload([FIRED, over])
     assert (message["version"], message["status"]) == ("4", "firing")
@@ -75,7 +77,7 @@ def test_a_receiver_that_was_away_hears_of_each_alert_by_itself_and_how_it_is_no
         sender.tell(replace(FIRED, at=now))
         assert received.get(timeout=SOON_S)["status"] == "firing"
         sender.tell(replace(FIRED, at=now, name="other"))
-        sender.tell(replace(FIRED, at=now, event=Happening.RESOLVED))
+        sender.tell(replace(FIRED, at=now, event=AlertEventKind.RESOLVED))
         told = [received.get(timeout=SOON_S) for _ in range(2)]
         sender.close()
     found = {one["commonLabels"]["alertname"]: (one["status"], len(one["alerts"])) for one in told}
@@ -85,7 +87,7 @@ def test_a_receiver_that_was_away_hears_of_each_alert_by_itself_and_how_it_is_no
 def test_what_is_not_taken_is_sent_again_and_noted_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(outbox, "FIRST_S", 0.01)
     noted: queue.Queue[str] = queue.Queue()
-    event = AlertEvent(time.time(), "lag", Level.ERROR, Happening.FIRED, None, "behind", 0.0)
+    event = AlertEvent(time.time(), "lag", Level.ERROR, AlertEventKind.FIRED, None, "behind", 0.0)
     with receiver([500, 503, 200]) as (url, received):
         sender = Webhook(lambda: url, lambda _, why: noted.put(why))
         sender.tell(event)

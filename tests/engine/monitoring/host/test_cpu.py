@@ -8,12 +8,12 @@ import psutil
 import pytest
 
 from duckraft.engine.monitoring.host import cgroups
-from duckraft.engine.monitoring.host.cpu import ProcessorRoom, usage
+from duckraft.engine.monitoring.host.cpu import CpuHeadroom, usage
 
 
 def test_the_nearest_limit_counts_and_what_is_not_known_is_used():
     now_s, used = 0.0, {"machine": (100.0, 8), "pod": (5.0, 2)}
-    room = ProcessorRoom(lambda: used, lambda: now_s)
+    room = CpuHeadroom(lambda: used, lambda: now_s)
     assert room.idle_share() == 0
     now_s, used = 2.0, {"machine": (104.0, 8), "pod": (8.0, 2)}
     assert room.idle_share() == 0.25
@@ -72,7 +72,7 @@ def test_a_machine_that_hides_its_times_counts_as_used(monkeypatch):
 
     monkeypatch.setattr(psutil, "cpu_times", hidden)
     now_s = 0.0
-    room = ProcessorRoom(clock=lambda: now_s)
+    room = CpuHeadroom(clock=lambda: now_s)
     room.idle_share()
     now_s = 1.0
     assert room.idle_share() == 0

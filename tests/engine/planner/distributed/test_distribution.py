@@ -10,7 +10,7 @@ from tests.bench import comparison
 from tests.bench.dashboard.data import workload
 from tests.bench.deployment import Deployment
 from tests.engine.cluster.distributed.both import Both, opened
-from tests.engine.planner.distributed.checking import analyzed
+from tests.engine.planner.distributed.oracle import analyzed
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from duckraft.engine.storage.buffered import RowBuffer
 from tests.engine.cluster.distributed.both import Both, opened
 from tests.engine.cluster.distributed.random_queries import Queries, fill
 from tests.engine.planner.distributed import statements
-from tests.engine.planner.distributed.checking import check
 from tests.engine.planner.distributed.estimates import estimated, misestimated
+from tests.engine.planner.distributed.oracle import check
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.engine.planner.rewrite.rewriting import Bench, bench
+from tests.engine.planner.rewrite.oracle import Bench, bench
 
 ROWS = {"sales": 4_000_000, "lines": 1_000_000, "people": 1000, "cities": 10, "odd": 10}
 

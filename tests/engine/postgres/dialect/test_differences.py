@@ -20,7 +20,7 @@ from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.postgres.dialect.cases import CASES, TABLE
 from tests.golden import Case, read_cases
 from tests.proxy import postgresql
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 ANSWERS = Path(__file__).parent / "answers.test"
 

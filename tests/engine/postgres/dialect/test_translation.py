@@ -18,7 +18,7 @@ from duckraft.proxy.lines.connection import LinesConnection
 from duckraft.proxy.postgres.connection import PostgresConnection
 from tests.engine.gateway.support import error_of, rows
 from tests.engine.two_nodes import two_nodes
-from tests.proxy.serving import serving
+from tests.proxy.server_thread import serving
 
 pytestmark = pytest.mark.sql
 

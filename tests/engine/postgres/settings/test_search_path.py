@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.database import Database
 from duckraft.proxy.postgres.connection import PostgresConnection
-from tests.proxy.serving import Serving, serving
+from tests.proxy.server_thread import Serving, serving
 
 pytestmark = pytest.mark.slow
 

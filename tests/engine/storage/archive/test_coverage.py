@@ -22,4 +22,4 @@ def test_it_has_the_positions_of_its_segments_and_no_others(ranges: list, asked:
     assert coverage.has(*asked) == there.issuperset(range(asked[0] + 1, asked[1] + 1))
     assert coverage.last == max(there, default=0)
     if there:
-        assert coverage.goes_on_from(asked[0]) == there.issuperset(range(asked[0] + 1, max(there) + 1))
+        assert coverage.is_contiguous_from(asked[0]) == there.issuperset(range(asked[0] + 1, max(there) + 1))

@@ -133,7 +133,7 @@ def test_a_store_that_is_gone_or_silent_fails_in_time(
     listens: bool, reason: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(s3_store, "ATTEMPTS", 1)
-    monkeypatch.setattr(s3_store, "SILENCE_TIMEOUT_S", 0.05)
+    monkeypatch.setattr(s3_store, "READ_TIMEOUT_S", 0.05)
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))
         if listens:

@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from duckraft.engine.storage import duck, shard
-from duckraft.engine.transactions.compaction.row_groups import located, row_groups, tables_on
+from duckraft.engine.transactions.compaction.row_groups import locate_row_groups, row_groups, tables_on
 
 
 @pytest.mark.parametrize("place", ["memory", "file", "file of DuckDB 1.0"])
@@ -32,6 +32,7 @@ def test_rowids_stay_and_row_groups_are_located_between_gaps(tmp_path, monkeypat
         assert duck.rows(connection, "FROM t WHERE rowid <> id") == []
         (table,) = (one for one in tables_on(connection, 0) if one.key == ("main", "t"))
         found = [
-            (one.start, one.live) for one in located(connection, table, row_groups(connection, table.name))
+            (one.start, one.live)
+            for one in locate_row_groups(connection, table, row_groups(connection, table.name))
         ]
         assert found == [(10, 7), (20, 8), (40, 8), (50, 0), (60, 9)]

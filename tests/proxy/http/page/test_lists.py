@@ -8,8 +8,8 @@ import pytest
 
 from duckraft.engine.admin.sharding import ShardInfo
 from duckraft.engine.gateway.services.subscriptions import SubscriptionStatus
+from duckraft.proxy.http.page.formats import duration
 from duckraft.proxy.http.page.lists import configuration, subscriptions, tables
-from duckraft.proxy.http.page.wording import duration
 from duckraft.proxy.http.snapshot import Record, Snapshot
 
 

@@ -18,7 +18,7 @@ from duckraft.engine.gateway.services.sessions import Client
 from duckraft.engine.types import Row
 from duckraft.proxy.node.groups import groups as module
 from duckraft.proxy.node.groups.groups import NodeGroups
-from duckraft.proxy.node.groups.upkeep import Home as Upkept
+from duckraft.proxy.node.groups.maintenance import MetadataGroupView as Upkept
 from duckraft.proxy.node.options import MemberOptions, NodeOptions
 from duckraft.shell.cluster.start import GROUP_PROGRAM
 from tests.proxy.node.members import PATIENCE_S, Nodes, comes_true
@@ -148,7 +148,7 @@ def test_a_guest_has_the_addresses_that_were_noted_while_it_was_asked_for(home: 
     groups = home.groups()
     try:
         old = home.records.create("g1", ["n2"])
-        home.records.note_address(old, "n2", "127.0.0.1:1")
+        home.records.record_address(old, "n2", "127.0.0.1:1")
         assert comes_true(lambda: any(one.addresses for one in groups._known.groups))
         assert groups._guest(old).group.addresses == {"n2": "127.0.0.1:1"}
     finally:

@@ -46,7 +46,7 @@ def test_files_of_a_group_that_came_back_are_kept(tmp_path: Path, records: Group
 def test_a_group_is_founded_once(tmp_path: Path, records: GroupRecords) -> None:
     group = records.create("g1", ["n1"])
     old = records.read()
-    records.note_founded(group)
+    records.record_founded(group)
     look(tmp_path, records, old)
     assert records.read().groups[0].addresses == {}
     records.drop("g1")
@@ -58,8 +58,8 @@ def test_a_group_is_founded_once(tmp_path: Path, records: GroupRecords) -> None:
 def test_a_new_node_takes_part_only_in_the_groups_that_name_it(tmp_path: Path, records: GroupRecords) -> None:
     for name, nodes in (("mine", ["n2", "n1"]), ("theirs", ["n2", "n3"])):
         group = records.create(name, nodes)
-        records.note_founded(group)
-        records.note_address(group, "n2", "127.0.0.1:7")
+        records.record_founded(group)
+        records.record_address(group, "n2", "127.0.0.1:7")
     look(tmp_path, records, records.read())
     assert {group.name: "n1" in group.addresses for group in records.read().groups} == {
         "mine": True,

@@ -10,7 +10,7 @@ from unittest.mock import Mock
 import pytest
 import uvloop
 
-from duckraft.proxy.node.links.encryption import Encryption, End
+from duckraft.proxy.node.links.encryption import BridgeEnd, Encryption
 from duckraft.proxy.node.links.identity import NodeTls
 from tests.proxy.certificates import make_certificate
 
@@ -22,7 +22,7 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
 ) -> None:
     certificate, key = make_certificate(tmp_path)
     encryption = Encryption(NodeTls(certificate, key, authority=certificate))
-    made = End.connection_made
+    made = BridgeEnd.connection_made
 
     async def cancel_and_close() -> None:
         with socket.create_server(("127.0.0.1", 0)) as server:
@@ -33,13 +33,13 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
             sock.setblocking(False)
             tasks.append(asyncio.create_task(encryption.encrypt(sock, is_dialer=sock is dialer)))
 
-        def cancel(end: End, transport: asyncio.BaseTransport) -> None:
+        def cancel(end: BridgeEnd, transport: asyncio.BaseTransport) -> None:
             made(end, transport)
             if end.other is not None:  # The bridge was made, and who makes it does not know yet.
                 for task in tasks:
                     task.cancel()
 
-        monkeypatch.setattr(End, "connection_made", cancel)
+        monkeypatch.setattr(BridgeEnd, "connection_made", cancel)
         await asyncio.gather(*tasks, return_exceptions=True)
         await encryption.close()
 
@@ -50,5 +50,5 @@ def test_who_is_cancelled_while_it_encrypts_leaves_nothing_open(
 def test_a_connection_whose_end_nobody_tells_keeps_no_node_from_stopping(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     encryption = Encryption(NodeTls(certificate, key, authority=certificate))
-    End(encryption._open).connection_made(Mock())
+    BridgeEnd(encryption._open).connection_made(Mock())
     uvloop.run(asyncio.wait_for(encryption.close(), PATIENCE_S))

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from duckraft.engine.errors import OperationalError, ProgrammingError
-from duckraft.proxy.node.links.identity import Acquaintances, Credentials, NodeIdentity
+from duckraft.proxy.node.links.identity import Credentials, NodeIdentity, PeerRegistry
 
 from .nodes import identity
 
@@ -17,7 +17,7 @@ def test_a_secret_that_could_be_guessed_is_refused() -> None:
 
 
 def test_a_number_and_a_name_belong_to_one_directory() -> None:
-    known = Acquaintances(identity(1))
+    known = PeerRegistry(identity(1))
     known.admit(identity(2))
     known.admit(identity(2))
     known.admit(identity(0))

@@ -20,7 +20,7 @@ from duckraft.engine.errors import (
     ProgrammingError,
     SerializationError,
 )
-from duckraft.proxy.node.links.connecting import Connected, Connector
+from duckraft.proxy.node.links.connector import Connected, Connector
 from duckraft.proxy.node.links.identity import Credentials, NodeIdentity, NodeTls
 from duckraft.proxy.node.links.link import Link
 from duckraft.proxy.node.links.links import Links

@@ -9,7 +9,7 @@ from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.types import Parameters
 from duckraft.proxy.postgres.state import ClientState
 from duckraft.proxy.postgres.statements import find
-from duckraft.proxy.postgres.statements.copying import CopyIn, CopyOut
+from duckraft.proxy.postgres.statements.copy_statements import CopyIn, CopyOut
 from duckraft.proxy.postgres.statements.tags import tag
 
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as some
 
 from duckraft.engine.postgres.pg_catalog import types
 from duckraft.engine.types import Column
-from duckraft.proxy.postgres.values import RowEncoder, decode, moments
+from duckraft.proxy.postgres.values import RowEncoder, decode, temporal
 from duckraft.proxy.postgres.values.arrays import (
     array_binary,
     array_text,
@@ -37,19 +37,19 @@ _FLOATS = some.floats(width=32, allow_nan=False)
 
 @given(_DAYS)
 def test_dates(days: int) -> None:
-    assert moments.parse_date(moments.date_text(days)) == days
+    assert temporal.parse_date(temporal.date_text(days)) == days
 
 
 @given(_MICROS)
 def test_timestamps(micros: int) -> None:
-    assert moments.parse_timestamp(moments.timestamp_text(micros)) == (micros, None)
+    assert temporal.parse_timestamp(temporal.timestamp_text(micros)) == (micros, None)
 
 
 @given(_MICROS, some.integers(-15 * 3600, 15 * 3600))
 def test_timestamps_with_time_zone(micros: int, offset: int) -> None:
-    found = moments.parse_timestamp(moments.timestamptz_text(micros, timezone(timedelta(seconds=offset))))
+    found = temporal.parse_timestamp(temporal.timestamptz_text(micros, timezone(timedelta(seconds=offset))))
     assert found is not None
-    assert found[0] - (found[1] or 0) * moments.SECOND_US == micros
+    assert found[0] - (found[1] or 0) * temporal.SECOND_US == micros
 
 
 @given(some.datetimes(), some.integers(-840, 840))
@@ -58,21 +58,21 @@ def test_a_timestamp_of_python_has_the_text_of_its_number(moment: datetime, minu
     aware = moment.replace(tzinfo=zone)
     encoder = RowEncoder([Column("a", "TIMESTAMP"), Column("b", "TIMESTAMP WITH TIME ZONE")])
     texts = (
-        moments.timestamp_text(moments.micros_of(moment)),
-        moments.timestamptz_text(moments.micros_of(aware), zone),
+        temporal.timestamp_text(temporal.micros_of(moment)),
+        temporal.timestamptz_text(temporal.micros_of(aware), zone),
     )
     written = encoder.rows([(moment, aware)])
     assert all(text.encode() in written for text in texts)
 
 
-@given(some.integers(0, moments.DAY_US))
+@given(some.integers(0, temporal.DAY_US))
 def test_times(micros: int) -> None:
-    assert moments.parse_time(moments.time_text(micros)) == (micros, None)
+    assert temporal.parse_time(temporal.time_text(micros)) == (micros, None)
 
 
 @given(some.tuples(some.integers(-200_000, 200_000), some.integers(-(1 << 31), (1 << 31) - 1), _MICROS))
-def test_intervals(interval: moments.Interval) -> None:
-    assert moments.parse_interval(moments.interval_text(interval)) == interval
+def test_intervals(interval: temporal.Interval) -> None:
+    assert temporal.parse_interval(temporal.interval_text(interval)) == interval
 
 
 @given(some.floats(allow_nan=False))
@@ -139,5 +139,5 @@ def test_arrays(found: tuple[int, list[Any]]) -> None:
 
 @pytest.mark.parametrize("zone", [UTC, timezone(timedelta(hours=-3, minutes=-30))])
 def test_offsets_are_as_short_as_they_can_be(zone: timezone) -> None:
-    text = moments.timestamptz_text(0, zone)
+    text = temporal.timestamptz_text(0, zone)
     assert text == ("1970-01-01 00:00:00+00" if zone is UTC else "1969-12-31 20:30:00-03:30")

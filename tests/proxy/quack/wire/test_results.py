@@ -10,7 +10,7 @@ import pytest
 from duckraft.engine.database import Database
 from duckraft.engine.errors import NotSupportedError
 from duckraft.engine.session import Session
-from duckraft.engine.storage.rows import HANDED_IN
+from duckraft.engine.storage.rows import INPUT_ROWS
 from duckraft.proxy.quack import wire
 from tests.engine.cluster.distributed.both import opened
 from tests.proxy.quack.wire.ways import ODD_VALUES, all_chunks, arrived, expected, read, sent
@@ -42,7 +42,7 @@ def test_rows_of_every_type_go_into_shards_and_come_back(session: Session) -> No
     chunk = make_table(session, EVERYTHING)
     values = wire.select_list(chunk.types, chunk.batch.schema.names)
     rows = pa.RecordBatchReader.from_batches(wire.arrow_schema(chunk.types), [chunk.batch])
-    assert session.execute(f'INSERT INTO t SELECT {values} FROM "{HANDED_IN}"', rows=rows).rowcount == 3
+    assert session.execute(f'INSERT INTO t SELECT {values} FROM "{INPUT_ROWS}"', rows=rows).rowcount == 3
     assert answer(session, "FROM t ORDER BY v0") == expected(EVERYTHING)
     for _ in range(3):  # From the second time on, its shape is known.
         assert answer(session, "FROM t WHERE v0 = 2") == expected(EVERYTHING)[1:2]

@@ -8,7 +8,7 @@ from functools import cache
 
 import pyarrow as pa
 
-from duckraft.engine.gateway.results.query_start import Opening
+from duckraft.engine.gateway.results.query_start import QueryStart
 from duckraft.engine.gateway.results.result import Result
 from duckraft.engine.storage import duck
 from duckraft.proxy.quack import wire
@@ -73,7 +73,7 @@ def all_chunks(result: Result, version: int, batch_rows: int = 10_000) -> list[w
 def sent(query: str, version: int, batch_rows: int = 10_000) -> list[bytes]:
     """The chunks of a query."""
     with _instance().cursor() as connection:
-        opening = Opening(connection, query, wants_arrow=wire.wants_arrow)
+        opening = QueryStart(connection, query, wants_arrow=wire.wants_arrow)
         opening.run()
         return [bytes(chunk.data) for chunk in all_chunks(opening.result(), version, batch_rows)]
 

@@ -158,7 +158,7 @@ def test_a_loss_while_rows_are_sent_is_not_told_as_that_of_the_client(
 
 
 def test_a_cut_that_takes_long_asks_for_longer_holds(session, watched, monkeypatch) -> None:
-    monkeypatch.setattr("duckraft.engine.transactions.commit_holds._BUSY_S", float("inf"))
+    monkeypatch.setattr("duckraft.engine.transactions.commit_pauses._BUSY_S", float("inf"))
     monkeypatch.setattr(
         consistent_snapshots, "time", SimpleNamespace(monotonic=itertools.count(0, 0.25).__next__)
     )

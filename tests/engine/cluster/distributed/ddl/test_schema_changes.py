@@ -65,9 +65,7 @@ def lose_at_each_step(sql: str, home: Database, monkeypatch: pytest.MonkeyPatch)
                 return
             else:
                 return
-        home.gateway.views.show_over_groups(
-            home.gateway.catalog.grouped.values()
-        )  # As a node that starts again.
+        home.gateway.views.create_stubs(home.gateway.catalog.grouped.values())  # As a node that starts again.
         with home.session() as other:
             for group in (*home.gateway.groups.names(), HOME):
                 settle_group(sessions_of(other.context), group, 0)

@@ -140,6 +140,6 @@ def test_a_node_that_is_not_the_primary_brings_its_file(both: Both, tmp_path: Pa
         node.database.gateway.catalogs.adopt(
             node.database.catalog.with_grouped(one := node.primary.catalog.grouped["main", "u"])
         )
-        node.database.gateway.views.show_over_groups([one])
+        node.database.gateway.views.create_stubs([one])
         node.database.session().execute(f"CREATE OR REPLACE TABLE u {BY_ID} AS SELECT id * 2 AS id FROM u")
         assert node.primary.session().execute("SELECT sum(id) FROM u").fetchall() == [(12,)]

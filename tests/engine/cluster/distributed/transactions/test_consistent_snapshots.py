@@ -18,12 +18,12 @@ from duckraft.engine.errors import Error, OperationalError, SerializationError
 from duckraft.engine.node_requests import End, Snapshot
 from duckraft.engine.session import Session
 from duckraft.engine.tasks import complete
-from duckraft.engine.transactions import commit_holds
-from duckraft.engine.transactions.commit_holds import CommitHolds, Hold
+from duckraft.engine.transactions import commit_pauses
+from duckraft.engine.transactions.commit_pauses import CommitPause, CommitPauses
 from duckraft.engine.transactions.prepared import PreparedTransactions
 from tests.engine.cluster.distributed.bank import add, once_let_go, transfer
 from tests.engine.cluster.distributed.in_process import InProcess, _Session
-from tests.engine.transactions.test_commit_holds import committing
+from tests.engine.transactions.test_commit_pauses import committing
 
 pytestmark = pytest.mark.slow
 
@@ -48,12 +48,12 @@ def home() -> Iterator[Database]:
 
 @pytest.fixture
 def busy(monkeypatch):
-    monkeypatch.setattr(commit_holds, "_BUSY_S", math.inf)
+    monkeypatch.setattr(commit_pauses, "_BUSY_S", math.inf)
 
 
 def test_a_query_of_idle_groups_pauses_no_commit(home, monkeypatch):
-    monkeypatch.setattr(commit_holds, "_BUSY_S", 0)
-    monkeypatch.setattr(CommitHolds, "hold", None)
+    monkeypatch.setattr(commit_pauses, "_BUSY_S", 0)
+    monkeypatch.setattr(CommitPauses, "hold", None)
     assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
 
 
@@ -101,15 +101,15 @@ def test_an_attempt_ends_when_its_pause_has_been_overtaken(home):
 def test_a_query_outlasts_a_commit_that_is_too_slow_for_a_hold(
     home: Database, busy, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    hold, calls = CommitHolds.hold, itertools.count()
+    hold, calls = CommitPauses.hold, itertools.count()
 
-    def second_fails(holds: CommitHolds, duration_s: float) -> Hold:
+    def second_fails(holds: CommitPauses, duration_s: float) -> CommitPause:
         if next(calls) != 1:
             return hold(holds, duration_s)
         with committing(holds):
             return hold(holds, 0.0)
 
-    monkeypatch.setattr(CommitHolds, "hold", second_fails)
+    monkeypatch.setattr(CommitPauses, "hold", second_fails)
     assert home.session().execute("SELECT sum(balance) FROM accounts").fetchall() == [(100 * ACCOUNTS,)]
     assert next(calls) == 2 + len(GROUPS)
 

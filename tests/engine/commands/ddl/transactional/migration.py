@@ -101,7 +101,7 @@ def seen(session: Session) -> dict[str, object]:
 def left_over(database: Database) -> list[object]:
     """What catalog and shards have that no committed table needs."""
     catalog = database.catalog
-    with database.gateway.asking() as connection:
+    with database.gateway.internal_connection() as connection:
         found = duck.rows(
             connection,
             "SELECT DISTINCT schema_name, table_name FROM system.main.duckdb_tables()"

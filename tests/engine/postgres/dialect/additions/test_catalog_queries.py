@@ -7,10 +7,10 @@ import re
 import pytest
 
 from duckraft.engine.postgres.dialect.additions import is_about_catalog, translated
-from duckraft.engine.postgres.dialect.additions.catalog_queries import Meaning, rewritten
+from duckraft.engine.postgres.dialect.additions.catalog_queries import RewriteContext, rewritten
 from tests.engine.postgres.pg_catalog.support import Asking
 
-_MEANING = Meaning("ann", has_public=False)
+_MEANING = RewriteContext("ann", has_public=False)
 
 
 @pytest.mark.parametrize(
@@ -69,7 +69,7 @@ def test_what_stands_for_it(sql: str, expected: str) -> None:
 
 def test_a_schema_that_is_called_public_is_meant() -> None:
     sql = "SELECT 1 FROM public.t"
-    assert rewritten(sql, Meaning("ann", has_public=True)) is sql
+    assert rewritten(sql, RewriteContext("ann", has_public=True)) is sql
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,168 @@
+"""This module finds the tables, shards and keys that sampled statements have accessed.
+
+Each statement shape is parsed once per catalog version. No text causes an error: anything not understood is omitted, or
+counts toward all shards of its table. Tables accessed through views or EXECUTE are not seen.
+
+`monitoring/samples.py` takes the samples, and `survey.py` aggregates the results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import islice, product
+from typing import NamedTuple
+
+from sqlglot import exp
+
+from ...cache import BoundedCache
+from ...catalog.model import Catalog, Table
+from ...errors import Error
+from ...lazy import dataclass
+from ...monitoring.samples import Sample
+from ...parser.classify import ROW_WRITES, StatementKind, classify
+from ...parser.fingerprint import fingerprint, number_parameters, with_literals
+from ...parser.target import name_of_target
+from ...planner.analysis import TableRef, analyse
+from ...planner.comparison import Comparison, Constant, Operator, constant_of
+from ...planner.conditions import collect
+from ...sharding import Interval, OneOf, Predicate, Value
+
+_SHAPES_MOST = 1024
+_KEYS_MOST = 8
+"""Only this many keys of a statement are counted, and they stand in for the rest."""
+_WRITES = ROW_WRITES | {StatementKind.COPY_FROM}
+_READS = frozenset({StatementKind.QUERY, StatementKind.ROW_LOCKS})
+
+
+class TableAccess(NamedTuple):
+    """This is one statement's access to a table, which is named by its catalog key.
+
+    `rate` and `age_s` are as in `Sample`. `key` is a shard key that the statement named, or the start of its interval.
+    Without a key, `parts` lists the needed parts of the table's strategy, or is None for all.
+    """
+
+    schema: str
+    table: str
+    is_write: bool
+    rate: float
+    age_s: float
+    key: Sequence[Value] | None = None
+    parts: Sequence[int] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Mention:
+    """This is a table reference in a statement shape. `rows` has its conditions, once or per row of VALUES."""
+
+    table: Table
+    is_write: bool
+    rows: tuple[tuple[Comparison, ...], ...] = ((),)
+
+
+class AccessAnalyzer:
+    """This finds table accesses for one catalog version. It is not thread-safe."""
+
+    def __init__(self, catalog: Catalog) -> None:
+        self.version = catalog.version
+        self._catalog = replace(catalog, tables={table.key: table for table in catalog.listed_tables()})
+        self._shapes: BoundedCache[str, Sequence[_Mention]] = BoundedCache(_SHAPES_MOST)
+
+    def of(self, sample: Sample) -> list[TableAccess]:
+        """Return the table accesses of one sampled statement."""
+        shape, literals = fingerprint(sample.statement) or (sample.statement, None)
+        mentions = self._shapes.get(shape)
+        if mentions is None:
+            mentions = self._shapes[shape] = self._mentions(shape, literals)
+        return [use for mention in mentions for use in _uses(mention, sample, literals)]
+
+    def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
+        text = shape
+        if literals is not None:  # Replace each literal with its index.
+            text = with_literals(
+                shape, [f"'{at}'" if one[0] == "'" else str(at) for at, one in enumerate(literals)]
+            )
+        with suppress(Error, RecursionError):
+            kind = classify(text).kind
+            if kind not in _WRITES | _READS:
+                return []
+            name = name_of_target(text) if kind in _WRITES else None
+            target = None if name is None else self._catalog.table(*("main", *name)[-2:])
+            analysis = (
+                None if kind is StatementKind.COPY_FROM else analyse(number_parameters(text), self._catalog)
+            )
+            if analysis is None:
+                return [] if target is None else [_Mention(target, is_write=True)]
+            comparisons = collect(analysis, lambda _: False).comparisons
+            written = next((ref for ref in analysis.refs if ref.table is target), None)
+            return [
+                _Mention(ref.table, ref is written, tuple(_with_slots(row, literals) for row in rows))
+                for ref in analysis.refs
+                for rows in [(_inserted(ref, analysis.root) if ref is written else []) or [comparisons[ref]]]
+            ]
+        return []
+
+
+def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
+    """Return the first rows of an INSERT … VALUES as equality conditions."""
+    values = root.args.get("expression")
+    if not isinstance(root, exp.Insert) or not isinstance(values, exp.Values):
+        return []
+    listed = root.this.expressions if isinstance(root.this, exp.Schema) else ()
+    names = [column.name for column in listed or ref.table.columns]
+    return [
+        [
+            Comparison(name, Operator.IS_NOT_DISTINCT, (constant,), "")
+            for name, value in zip(names, row.expressions, strict=False)
+            if (constant := constant_of(value)) is not None
+        ]
+        for row in values.expressions[:_KEYS_MOST]
+    ]
+
+
+def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tuple[Comparison, ...]:
+    """Return the conditions with their literals turned into slots, which each statement of the shape fills."""
+
+    def placed(constant: Constant) -> Constant:
+        text = str(constant.literal)
+        return replace(constant, slot=int(text)) if literals and text.isdecimal() else constant
+
+    return tuple(replace(one, constants=tuple(map(placed, one.constants))) for one in row)
+
+
+def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> Iterator[TableAccess]:
+    strategy = mention.table.strategy
+    use = TableAccess(*mention.table.key, mention.is_write, sample.rate / len(mention.rows), sample.age_s)
+    for row in mention.rows:
+        predicates = {
+            column.name: [
+                predicate
+                for one in row
+                if one.column.lower() == column.name.lower()
+                and (predicate := one.predicate(column.type, sample.parameters, literals)) is not None
+            ]
+            for column in strategy.key
+        }
+        if not any(predicates.values()):
+            yield use
+            continue
+        parts = sorted(strategy.shards_for({name: some for name, some in predicates.items() if some}))
+        named = [
+            _named(some, is_in_one_range=strategy.kind == "range" and len(parts) == 1)
+            for some in predicates.values()
+        ]
+        keys = list(islice(product(*named), _KEYS_MOST))
+        yield from (use._replace(rate=use.rate / len(keys), key=key) for key in keys)
+        if not keys:
+            yield use._replace(parts=parts)
+
+
+def _named(predicates: Sequence[Predicate], *, is_in_one_range: bool) -> Sequence[Value]:
+    """Return the values that predicates name for a column. A short interval counts as its lower bound."""
+    for predicate in predicates:
+        if isinstance(predicate, OneOf):
+            return predicate.values
+    intervals = [one for one in predicates if isinstance(one, Interval)]
+    is_short = is_in_one_range and any(one.upper is not None for one in intervals)
+    return [one.lower for one in intervals if is_short and one.lower is not None][:1]

@@ -1,0 +1,168 @@
+"""This module builds system table rows for distributed tables, treating each replication group as one shard.
+
+Row counts and sizes are fetched from the groups through `gateway/services/group_queries.py`, and are NULL for a group
+that does not answer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from ...catalog.colocation import colocated
+from ...catalog.distributed import planner_catalog
+from ...gateway.services.group_queries import ask_groups
+from ...gateway.user_catalog import row_counts_sql
+from ...sharding.values import name_list
+from ...storage import duck
+from ...types import Row, quote_string
+
+if TYPE_CHECKING:
+    from ...catalog.model import Catalog, DistributedTable
+    from ...gateway.gateway import Gateway
+    from .table import SystemTable
+
+_SIZES_SQL = """
+    SELECT lower(table_schema), lower(table_name), system.main.sum(rows)::BIGINT, system.main.sum(bytes)::BIGINT
+    FROM duckraft.shards GROUP BY ALL
+"""
+_COUNT = re.compile(r" SHARDS \d+$")
+
+
+def groups_of(one: DistributedTable) -> list[str]:
+    """Return the distinct groups that store a table, in shard order."""
+    return list(dict.fromkeys(one.groups))
+
+
+def clause_of(one: DistributedTable) -> str:
+    """Return the sharding clause of CREATE TABLE for a distributed table."""
+    # The shard count follows from the number of groups, unless the clause lists each shard's contents.
+    clause = one.table.strategy.clause()
+    if one.table.strategy.kind != "directory":
+        clause = _COUNT.sub("", clause)
+    return f"{clause} ON GROUPS ({name_list(groups_of(one))})"
+
+
+def holds(one: DistributedTable, group: str) -> str:
+    """Return a readable description of the rows that a group stores."""
+    strategy = one.table.strategy
+    parts = [part for part, name in enumerate(one.groups) if name == group]
+    if "hash" in strategy.kind and len(parts) > 1:
+        return f"{len(parts)} of {strategy.shard_count} hash parts"
+    return ", ".join(map(strategy.describe_shard, parts))
+
+
+def group_labels(gateway: Gateway) -> Mapping[str, str]:
+    """Map each group to a label with its name and nodes."""
+    states = () if gateway.groups is None else gateway.groups.states()
+    return {state.name: f"{state.name} ({', '.join(state.nodes)})" for state in states}
+
+
+def distributed_shard_rows(gateway: Gateway, tables: Iterable[DistributedTable]) -> list[Row]:
+    """Return the rows of `duckraft.shards` for these distributed tables."""
+    tables = list(tables)
+    if not tables:
+        return []
+    replies = ask_groups(gateway.groups, (group for one in tables for group in one.groups), _SIZES_SQL)
+    held = {
+        (group, schema, name): (rows, size)
+        for group, answer in replies.items()
+        for schema, name, rows, size in answer
+    }
+    places = group_labels(gateway)
+    found: list[Row] = []
+    for one in tables:
+        for number, group in enumerate(groups_of(one)):
+            rows, size = held.get((group, *one.table.key), (None, None))
+            found.append(
+                (
+                    one.table.schema,
+                    one.table.name,
+                    number,
+                    holds(one, group),
+                    places.get(group, group),
+                    None,
+                    None,
+                    rows,
+                    None,
+                    size,
+                )
+            )
+    return found
+
+
+def distributed_table_rows(
+    gateway: Gateway, tables: Iterable[DistributedTable], shards: Sequence[Row]
+) -> list[Row]:
+    """Return the rows of `duckraft.tables` for these tables. `shards` comes from `distributed_shard_rows`."""
+    return [
+        (
+            one.table.schema,
+            one.table.name,
+            one.table.strategy.kind,
+            list(one.table.shard_key),
+            len(groups_of(one)),
+            clause_of(one),
+            list(one.table.primary_key),
+            colocated_with(gateway.catalog, one),
+            one.table.version,
+            None,
+            rows_of(one, shards),
+        )
+        for one in tables
+    ]
+
+
+def refresh_row_counts(gateway: Gateway) -> None:
+    """Ask the groups for what `duckdb_tables()` shows as `estimated_size`."""
+    tables = gateway.catalog.grouped
+    shards = distributed_shard_rows(gateway, tables.values())
+    counts = {key: count for key, one in tables.items() if (count := rows_of(one, shards)) is not None}
+    with gateway.system_lock, gateway.internal_connection(about_rows=False) as connection:
+        duck.execute(connection, row_counts_sql(counts))
+
+
+def colocated_with(catalog: Catalog, one: DistributedTable) -> list[str]:
+    """Return the names of the tables that store equal keys in the same groups."""
+    groups = sorted({group for other in catalog.grouped.values() for group in other.groups})
+    tables = planner_catalog(catalog, groups).tables
+    own = tables.get(one.table.key)  # It may have been dropped since it was listed.
+    return [other.name for other in tables.values() if own is not None and colocated(own, other)]
+
+
+_SELECT_LISTS = {
+    "transactions": """* REPLACE (CASE WHEN state = 'prepared' AND session LIKE 'prepared duckraft.%'
+        AND begun_at < now() - INTERVAL 20 SECOND THEN 'in doubt' ELSE state END AS state)"""
+}
+"""These select lists replace `*` when a system table is read in a group.
+
+A prepared distributed transaction is resolved at once by its coordinator, or soon after by another node. If it lingers,
+it is waiting for an unreachable group, and so is shown as in doubt.
+"""
+
+
+def rows_in_groups(gateway: Gateway, table: SystemTable) -> list[Row]:
+    """Return a system table's rows from the groups that answer, with each session prefixed by its group's name."""
+    asked = f"FROM duckraft.{table.name} AS in_group WHERE session NOT IN"
+    # Exclude the session that runs this query.
+    others = f"(SELECT session FROM duckraft.sessions WHERE contains(statement, {quote_string(asked)}))"
+    sql = f"SELECT {_SELECT_LISTS.get(table.name, '*')} {asked} {others}"
+    groups = {group for one in gateway.catalog.grouped.values() for group in one.groups}
+    width, place = len(table.columns), [column.name for column in table.columns].index("session")
+    found: list[Row] = []
+    for group, rows in ask_groups(gateway.groups, sorted(groups), sql).items():
+        for row in rows:
+            # A node of another version may have more columns, or fewer.
+            values = [*row[:width], *[None] * (width - len(row))]
+            values[place] = f"{group}: {values[place]}"
+            found.append(tuple(values))
+    return found
+
+
+def rows_of(one: DistributedTable, shards: Sequence[Row]) -> int | None:
+    """Return a table's row count from its `duckraft.shards` rows, or None if a needed group has not answered."""
+    counts = [row[7] for row in shards if (row[0], row[1]) == (one.table.schema, one.table.name)]
+    if one.table.is_reference:  # Each group has all rows.
+        return max((count for count in counts if count is not None), default=None)
+    return None if None in counts else sum(counts)

@@ -1,0 +1,312 @@
+"""This module performs point-in-time recovery of one database from its archive into a new directory.
+
+The result has every commit acknowledged before the target, and none that began after it. A target that the archive does
+not cover is rejected, never approximated. The directory becomes a complete database or stays empty. Archiving is off in
+the copy, so that a trial restore does not write to the original's archive.
+
+`replay.py` applies the WAL. Turning the directory into a cluster is a separate step.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from .. import interruption
+from ..catalog.model import Catalog
+from ..catalog.store import CatalogStore
+from ..catalog.subscriptions import stopped_for_copy
+from ..errors import DataError, OperationalError
+from ..lazy import dataclass
+from ..storage.archive.changes import Change, Changes, Commit
+from ..storage.archive.objects import Objects
+from ..storage.archive.timeline import BaseBackup, Segment, Timeline, format_time, timelines
+from ..storage.directory import SHARDS_NAME, file_error, sync_directory
+from ..storage.log_clock import CLOCK_LEAD_US, now_us
+from .relay import IDLE_S
+from .replay import ArchiveReplayer
+
+_WRONG_KEY = "F0000"
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A recovery target is an inclusive time or position. With neither, it is the end of the archive."""
+
+    time_us: int | None = None
+    position: int | None = None
+
+    def has(self, position: int, time_us: int) -> bool:
+        """Return whether a change at this position and time is within the target."""
+        return (self.time_us is None or time_us <= self.time_us) and (
+            self.position is None or position <= self.position
+        )
+
+    def is_reached(self, position: int, until_us: int) -> bool:
+        """Return whether a log that extends this far covers the target."""
+        return (self.time_us is None or until_us >= self.time_us) and (
+            self.position is None or position >= self.position
+        )
+
+    def __str__(self) -> str:
+        if self.time_us is not None:
+            return format_time(self.time_us)
+        return "the latest point in time" if self.position is None else f"position {self.position}"
+
+
+LATEST = Target()
+
+
+@dataclass(frozen=True, slots=True)
+class Restored:
+    """This gives the position and time of a restored state. `resume` is as in `Commit`; `commits` were replayed."""
+
+    position: int
+    time_us: int
+    resume: int
+    commits: int
+
+
+@dataclass(frozen=True, slots=True)
+class _Span:
+    """This is the recovery window of a base backup."""
+
+    timeline: Timeline
+    base: BaseBackup
+    reach: Segment
+
+
+def choose_base_backup(
+    objects: Objects, target: Target, timeline: str | None = None
+) -> tuple[Timeline, BaseBackup]:
+    """Return the latest base backup from which a target can be reached, and its timeline. Raises errors.Error."""
+    histories = _histories(objects, timeline)
+    spans = [span for one, bases in histories if (span := _span(one, bases, target)) is not None]
+    if not spans:
+        raise _not_covered(objects, histories, target)
+    last = spans[-1]
+    if target.time_us is None:  # Ignore predecessors, which had ended when the last timeline began.
+        spans = [one for one in spans if not _is_past(one, last, histories)]
+    if len(spans) > 1:
+        raise DataError(
+            f'the archive "{objects.location}" has several timelines for {target}',
+            sqlstate="22023",
+            detail=_describe_spans(spans),
+            hint="Several databases have written to this archive. Specify the timeline.",
+        )
+    return last.timeline, last.base
+
+
+def position_of(objects: Objects, transaction: str, timeline: str | None = None) -> tuple[Timeline, int]:
+    """Return the timeline and position of a transaction's commit. Raises errors.Error."""
+    begun_us = 0
+    with suppress(ValueError):
+        begun_us = int(transaction.partition("-")[0], 16) // 1000
+    for one, bases in reversed(_histories(objects, timeline)):
+        base = next((base for base in reversed(bases) if base.end_us <= begun_us), bases[0])
+        with Changes(one, base.start) as changes:
+            for change in changes.read():
+                if isinstance(change, Commit) and change.transaction == transaction:
+                    return one, change.position
+    raise DataError(
+        f'the archive "{objects.location}" has no commit for transaction "{transaction}"',
+        sqlstate="22023",
+        hint="SHOW COMMITS lists the commits.",
+    )
+
+
+def just_before(timeline: Timeline, position: int) -> Target:
+    """Return the target just before a position.
+
+    It includes a time, because the groups keep committing however long ago the preceding commit was.
+    """
+    _, base = choose_base_backup(timeline.objects, Target(position=position - 1), timeline.name)
+    with Changes(timeline, base.start) as changes:
+        time_us = next((one.time_us - 1 for one in changes.read() if one.position >= position), None)
+        return Target(time_us or changes.until_us, position - 1)
+
+
+def restore(
+    timeline: Timeline,
+    base: BaseBackup,
+    path: Path,
+    target: Target = LATEST,
+    *,
+    threads: int | None = None,
+    memory_limit: str | None = None,
+    amend: Callable[[Catalog, Restored], Catalog] = lambda catalog, _: catalog,
+) -> Restored:
+    """Restore an embedded database into a missing or empty directory. Raises errors.Error.
+
+    `amend` can modify the restored catalog before it is saved.
+    """
+    timeline = timeline.patient(interruption.check)
+    with new_directory(path), ArchiveReplayer.open(timeline, base, path, threads, memory_limit) as replayed:
+        with Changes(timeline, base.start, replayed.gateway.scratch.path) as changes:
+            cut = _ChangesToTarget(changes, base, target)
+            replayed.apply(cut)
+        replayed.checkpoint()
+        catalog = replayed.gateway.catalog if target == LATEST else replayed.committed_catalog()
+        try:
+            sync_directory(path / SHARDS_NAME)
+        except OSError as error:
+            raise file_error(error, f'could not fsync "{path}"') from None
+        off = replace(catalog.archive, location="", timeline="")
+        restored = Restored(cut.position, cut.time_us, cut.resume, replayed.commits)
+        # The catalog is written last, because it makes the directory a database.
+        copy = replace(
+            catalog,
+            archive=off,
+            position=0,
+            standby=None,
+            subscriptions=stopped_for_copy(catalog.subscriptions),
+        )
+        CatalogStore(path).create(amend(copy, restored))
+    return restored
+
+
+@contextmanager
+def new_directory(path: Path) -> Iterator[None]:
+    """Let the block fill a missing or empty directory, and undo that on failure. Raises errors.Error."""
+    was_there = _check_is_free(path)
+    try:
+        path.mkdir(0o700, exist_ok=True)
+        yield
+    except BaseException as error:
+        _clear(path, was_there)
+        if isinstance(error, OSError):
+            raise file_error(error, f'cannot restore into "{path}"') from None
+        raise
+
+
+class _ChangesToTarget:
+    """This yields the changes that take a base backup to a target. Afterwards its fields are those of `Restored`."""
+
+    def __init__(self, changes: Changes, base: BaseBackup, target: Target) -> None:
+        self.position, self.time_us, self.resume = base.start, base.end_us, base.start
+        self._changes = changes
+        self._base = base
+        self._target = target
+
+    def __iter__(self) -> Iterator[Change]:
+        changes, base, target = self._changes, self._base, self._target
+
+        def is_enough() -> bool:
+            return changes.position >= base.end and target.is_reached(changes.position, changes.until_us)
+
+        for change in changes.read(until=None if target == LATEST else is_enough):
+            if change.position > base.end and not target.has(change.position, change.time_us):
+                self._check_is_later(change)
+                return
+            self.position, self.resume = change.position, change.resume
+            self.time_us = max(self.time_us, change.time_us)
+            yield change
+        if not is_enough():
+            raise OperationalError(
+                f"the archived WAL ends at position {changes.position}, before {target}",
+                sqlstate="58P01",
+                hint="Part of the WAL is missing. SHOW BACKUPS lists the recovery windows.",
+            )
+        if target == LATEST:
+            self.position, self.resume = changes.position, changes.resume
+            self.time_us = max(self.time_us, changes.until_us)
+
+    def _check_is_later(self, change: Change) -> None:
+        if self._target.time_us is not None and change.time_us > now_us() + CLOCK_LEAD_US:
+            raise DataError(
+                f"cannot determine whether the commit at position {change.position} precedes {self._target}: "
+                f"its timestamp {format_time(change.time_us)} is in the future",
+                sqlstate="22023",
+                hint="A clock is or was wrong. Restore everything, or up to a transaction from SHOW COMMITS.",
+            )
+
+
+_Histories = Sequence[tuple[Timeline, Sequence[BaseBackup]]]
+
+
+def _histories(objects: Objects, name: str | None) -> _Histories:
+    """Return the timelines that have base backups, oldest first, skipping earlier ones that use another key."""
+    found = [one for one in timelines(objects) if name in (None, one.name)]
+    histories = []
+    for one in found:
+        try:
+            histories += [(one, bases)] if (bases := one.bases()) else []
+        except OperationalError as error:
+            if error.sqlstate != _WRONG_KEY or one is found[-1]:
+                raise
+    if not histories:
+        raise OperationalError(
+            f'the archive "{objects.location}" has no base backup'
+            + (f' in timeline "{name}"' if name else ""),
+            sqlstate="58P01",
+            hint="Check the location. In the source database, check SHOW ARCHIVE for errors and run BACKUP.",
+        )
+    return histories
+
+
+def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _Span | None:
+    base = next((base for base in reversed(bases) if target.has(base.end, base.end_us)), None)
+    reach = None if base is None else timeline.reach(base)
+    if base is None or reach is None or not target.is_reached(reach.last, reach.until_us):
+        return None
+    return _Span(timeline, base, reach)
+
+
+def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
+    if one is last or one.base.database_id != last.base.database_id:
+        return False
+    began_us = next(bases[0].end_us for timeline, bases in histories if timeline is last.timeline)
+    return one.reach.until_us < max(began_us, last.reach.until_us - 2 * IDLE_S * 1e6)
+
+
+def _not_covered(objects: Objects, histories: _Histories, target: Target) -> DataError:
+    spans: list[_Span] = []
+    for timeline, bases in histories:
+        for base in bases:
+            is_within = spans and spans[-1].timeline is timeline and base.start <= spans[-1].reach.last
+            if not is_within and (reach := timeline.reach(base)) is not None:
+                spans.append(_Span(timeline, base, reach))
+    return DataError(
+        f'the archive "{objects.location}" does not cover {target}',
+        sqlstate="22023",
+        detail=_describe_spans(spans),
+        hint="Choose a time that the archive covers, or omit it to restore everything.",
+    )
+
+
+def _describe_spans(spans: Sequence[_Span]) -> str:
+    return "\n".join(
+        f"Timeline {one.timeline.name} covers {format_time(one.base.end_us)} to {format_time(one.reach.until_us)}."
+        for one in spans
+    )
+
+
+def _check_is_free(path: Path) -> bool:
+    """Return True for an empty directory and False for a missing path. Raises OperationalError otherwise."""
+    try:
+        if not path.exists():
+            return False
+        if path.is_dir() and not any(path.iterdir()):
+            return True
+    except OSError as error:
+        raise file_error(error, f'could not access "{path}"') from None
+    raise OperationalError(
+        f'"{path}" already exists and is not an empty directory',
+        sqlstate="58P02",
+        hint="A restore never overwrites files. Specify a new directory.",
+    )
+
+
+def _clear(path: Path, was_there: bool) -> None:
+    """Empty a directory. If it existed before, it is not removed, since it may be a mount point."""
+    with suppress(OSError):
+        for entry in path.iterdir():
+            if entry.is_dir():
+                shutil.rmtree(entry)
+            else:
+                entry.unlink()
+        if not was_there:
+            path.rmdir()

@@ -1,0 +1,200 @@
+"""This module replays an archived WAL onto the files of a base backup, in a separate directory.
+
+Each commit is applied exactly once per shard, since the backup records each file's position. From the end of the backup
+onward, the result is always a state that a crash could have left.
+
+`point_in_time.py` selects the changes. Crash recovery finishes incomplete work when the directory is opened.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from dataclasses import replace
+from pathlib import Path
+
+from .. import interruption
+from ..catalog.model import Catalog
+from ..catalog.store import MemoryCatalogStore, decode
+from ..commands.ddl.recovery import attach_shards
+from ..errors import Error, LogDamagedError, QueryCanceledError
+from ..gateway.gateway import Gateway
+from ..gateway.instance import open_instance
+from ..gateway.shards.definitions import last_change
+from ..gateway.shards.names import use_shard
+from ..replication.catalog_replay import apply_catalog
+from ..storage import duck, operations, settings
+from ..storage.archive.changes import CatalogChange, Change, Commit
+from ..storage.archive.timeline import BaseBackup, Timeline
+from ..storage.directory import DataDirectory
+from ..transactions.store import CHECKPOINT_BYTES
+from .base_backups import fetch
+from .error_tracker import log
+
+BATCH_COMMITS = 256
+BATCH_BYTES = 16 << 20
+"""Commits are batched into one DuckDB transaction per shard, up to this count or size."""
+
+
+class ArchiveReplayer:
+    """This applies archived changes to a fetched base backup. It is a context manager, for use by one thread.
+
+    `gateway` has the shards attached, with the types and macros that their logs may use. It logs nothing and has no
+    catalog file. `commits` counts the applied commits.
+    """
+
+    def __init__(self, gateway: Gateway, base: BaseBackup) -> None:
+        """Use `open`."""
+        self.gateway = gateway
+        self.commits = 0
+        self._positions = {file.number: file.position for file in base.files}
+        self._catalog_position = base.catalog_position
+        self._connections: dict[int, duck.Connection] = {}
+        self._unwritten_bytes = 0
+        self._before_pending: Catalog | None = None
+
+    @classmethod
+    def open(
+        cls,
+        timeline: Timeline,
+        base: BaseBackup,
+        path: Path,
+        threads: int | None = None,
+        memory_limit: str | None = None,
+    ) -> ArchiveReplayer:
+        """Fetch the files into a new or empty directory, and attach them. Raises errors.Error."""
+        store = MemoryCatalogStore()
+        store.create(decode_catalog(base.catalog))
+        with ExitStack() as undo:
+            directory = undo.enter_context(DataDirectory.open(path, create=True))
+            fetch(timeline, base, directory.path)
+            instance = open_instance(threads, memory_limit)
+            undo.callback(instance.close)
+            gateway = Gateway(directory, store, store.load(), instance)
+            undo.pop_all()
+            undo.callback(gateway.close)
+            gateway.shard_files.open_wal(create=True)
+            attach_shards(gateway, directory)
+            for one in gateway.transactions.stores.values():
+                one.reset_log_position()
+            undo.pop_all()
+        return cls(gateway, base)
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Apply the next changes, skipping those that the files already contain. Raises errors.Error."""
+        commits: list[Commit] = []
+        size_bytes = 0
+        for change in changes:
+            if isinstance(change, Commit):
+                commits.append(change)
+                size_bytes += change.size_bytes
+            if (
+                isinstance(change, CatalogChange)
+                or len(commits) >= BATCH_COMMITS
+                or size_bytes >= BATCH_BYTES
+            ):
+                self._commit(commits)
+                commits, size_bytes = [], 0
+            if isinstance(change, CatalogChange) and change.position > self._catalog_position:
+                if self.gateway.catalog.pending is None:
+                    self._before_pending = self.gateway.catalog
+                apply_catalog(self.gateway, decode_catalog(change.data), lambda: None, is_shown=False)
+                self._catalog_position = change.position
+        self._commit(commits)
+
+    def committed_catalog(self) -> Catalog:
+        """Return the catalog without pending DDL that has reached no shard, which recovery would otherwise apply.
+
+        Raises errors.Error.
+        """
+        current, before = self.gateway.catalog, self._before_pending
+        if current.pending is None or before is None:
+            return current
+        homes = (home for home, _ in current.pending.statements)
+        if any(last_change(self.gateway.instance, home) >= current.pending.number for home in homes):
+            return current
+        drawn = {one.key: one for one in current.sequences}  # Sequences may have advanced meanwhile.
+        return replace(before, sequences=tuple(drawn.get(one.key, one) for one in before.sequences))
+
+    def checkpoint(self) -> None:
+        """Write all applied changes to the files. Raises errors.Error."""
+        self.gateway.transactions.checkpoint()
+        self._unwritten_bytes = 0
+
+    def close(self) -> None:
+        """Close the connections and release the directory."""
+        for connection in self._connections.values():
+            connection.close()
+        self.gateway.close()
+
+    def __enter__(self) -> ArchiveReplayer:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def _commit(self, commits: Sequence[Commit]) -> None:
+        by_shard: dict[int, list[Commit]] = {}
+        for commit in commits:
+            for number in commit.shards:
+                if commit.position > self._positions.get(number, 0):
+                    by_shard.setdefault(number, []).append(commit)
+            self._unwritten_bytes += commit.size_bytes
+        for number, lacking in by_shard.items():
+            try:
+                self._run(number, lacking)
+            except QueryCanceledError:
+                raise
+            except Error:
+                # DuckDB cannot do everything in one transaction that it did in several.
+                for commit in lacking:
+                    self._run_alone(number, commit)
+        self.commits += len(commits)
+        if self._unwritten_bytes >= 4 * CHECKPOINT_BYTES:
+            for store in self.gateway.transactions.stores.values():
+                store.checkpoint()  # DuckDB holds the changes in memory until a checkpoint.
+            self._unwritten_bytes = 0
+
+    def _run_alone(self, number: int, commit: Commit) -> None:
+        try:
+            self._run(number, [commit])
+        except Error as error:
+            # These mean no resources, a cancel, or an I/O error.
+            if error.sqlstate[:2] in ("53", "57", "58"):
+                raise
+            # DuckDB's message may contain values that the restoring user is not allowed to see.
+            log.error("could not replay position %d: %s", commit.position, error.message)
+            raise LogDamagedError(
+                f"could not replay the commit at position {commit.position} on shard {number} "
+                f"({error.sqlstate})",
+                hint="Restore to an earlier point in time, or from a later base backup.",
+            ) from error
+
+    def _run(self, number: int, commits: Sequence[Commit]) -> None:
+        interruption.check()
+        connection = self._connections.get(number)
+        if connection is None:
+            connection = self._connections[number] = self.gateway.instance.cursor()
+            settings.apply_baseline(connection)
+            use_shard(connection, number)
+        logged = (one for commit in commits for one in commit.parts.operations_on(number))
+        try:
+            duck.begin(connection)
+            for operation in operations.joined(logged):
+                operations.apply(connection, operation)
+            duck.execute(connection, "COMMIT")
+        except Error:
+            self._connections.pop(number).close()
+            raise
+        self._positions[number] = commits[-1].position
+
+
+def decode_catalog(data: bytes) -> Catalog:
+    """Decode an archived catalog. Raises LogDamagedError."""
+    try:
+        return decode(data)
+    except ValueError as error:
+        raise LogDamagedError(
+            f"a catalog in the archive cannot be read: {error}",
+            hint="Use the version of duckraft that wrote the archive, or a later one.",
+        ) from None

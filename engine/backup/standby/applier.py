@@ -1,0 +1,356 @@
+"""This module applies a source's changes as the standby's own commits and catalogs.
+
+The standby's logs and replicas therefore need no special handling. Each commit updates the replay position in the
+reference shard (`gateway/shards/standby_position.py`), each catalog stores its own, and the later of the two counts. A
+catalog with pending DDL is buffered until the DDL's commit arrives, and both are then applied like any multi-shard DDL.
+Until then, the resume position stays before that catalog.
+
+After any stop, including a crash or failover, the next `Applier` continues without repeating or skipping anything.
+Readers see whole transactions, in order. `standby.py` reads the archive and handles retries.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import AbstractContextManager
+from dataclasses import astuple, replace
+from itertools import groupby
+
+from ... import crashpoints
+from ...catalog.model import REFERENCE_SHARD, Catalog, PendingChange, TableState
+from ...catalog.standby import ReplayPosition, Source
+from ...catalog.store import decode, encode
+from ...commands.ddl.objects import checkpoint_before_drop
+from ...commands.ddl.shard_changes import settled_in_standby
+from ...commands.ddl.tables import replacement
+from ...errors import Error, LockTimeoutError, LogDamagedError, NotSupportedError, SerializationError
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import exists_on_shard, last_change
+from ...gateway.shards.standby_position import advance_standby_position, begin_following, followed
+from ...parser.lexer import first_word
+from ...replication.catalog_replay import apply_catalog
+from ...storage.archive.changes import CatalogChange, Change, Commit
+from ...storage.operations import Operation, expanded, joined
+from ...transactions.locks import Mode
+from ...transactions.transaction import Transaction
+from ...transactions.transactions import STANDBY, rows_of
+from ...transactions.writer import LARGE_BYTES, ShardWriter
+
+BATCH_COMMITS = 512
+BATCH_BYTES = 1 << 20
+"""Commits are merged into one, up to this count or size."""
+
+_LOCK_S = 1.0
+_DDL_VERBS = ("ALTER", "CREATE", "DROP", "COMMENT")
+
+
+def replay_position(gateway: Gateway, source: Source) -> ReplayPosition:
+    """Return a standby's replay position. Raises errors.Error."""
+    return _later(source.place, _place_of_shards(gateway, source))
+
+
+def check_can_follow(catalog: Catalog) -> None:
+    """Raise NotSupportedError if the source has distributed tables, whose rows are not in its log."""
+    if catalog.grouped:
+        name = next(iter(catalog.grouped.values())).table.name
+        raise NotSupportedError(
+            f'a standby cannot follow a database with distributed tables, such as "{name}"',
+            hint="Move these tables to the source's metadata group (home), then create a new standby after its "
+            "next backup.",
+        )
+
+
+def settle(gateway: Gateway) -> None:
+    """Finish or roll back DDL during which an `Applier` failed. Raises errors.Error."""
+    with gateway.write_lock:
+        if (noted := gateway.catalogs.noted) is not None:
+            for store in list(gateway.transactions.stores.values()):
+                store.check()  # Otherwise its log may have a commit that is not visible.
+            settled = settled_in_standby(gateway, noted)
+            apply_catalog(gateway, settled, lambda: gateway.catalogs.keep(settled), is_shown=True)
+
+
+class Applier:
+    """An applier is used by one thread, and must be discarded once a method raises errors.Error.
+
+    It holds the lock `turn` while it changes anything. `check` raises errors.Error when it must stop.
+    """
+
+    def __init__(
+        self,
+        gateway: Gateway,
+        source: Source,
+        turn: AbstractContextManager[object],
+        check: Callable[[], None],
+    ) -> None:
+        self._gateway = gateway
+        self._source = source
+        self._turn = turn
+        self._check = check
+        self._shard_position = _place_of_shards(gateway, source)
+        self._held: tuple[Catalog, PendingChange] | None = None
+        self._waiting: list[Commit] = []
+        self._waiting_bytes = 0
+        self._connections = SessionConnections(gateway.instance, gateway.transactions, STANDBY)
+
+    @property
+    def place(self) -> ReplayPosition:
+        """Return the current replay position."""
+        return _later(self._source.place, self._shard_position)
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._connections.close()
+
+    def apply(self, changes: Iterable[Change]) -> None:
+        """Apply, in order, the changes that the standby does not have yet."""
+        for change in changes:
+            self._check()
+            if isinstance(change, CatalogChange):
+                if change.position > self._source.place.position:
+                    self.finish()
+                    self._take_catalog(change)
+            elif change.position > self.place.position:
+                self._take_commit(change)
+        self.finish()
+
+    def finish(self) -> None:
+        """Apply the batched commits, unless they are part of pending DDL."""
+        if not self._waiting or self._held is not None:
+            return
+        commits, self._waiting, self._waiting_bytes = self._waiting, [], 0
+        self._commit(commits)
+
+    def record_idle_position(self, place: ReplayPosition) -> None:
+        """Record that the source was idle up to a position, so that the log before it may expire."""
+        if self._held is None:
+            with self._turn, self._gateway.write_lock:
+                self._adopt_catalog(self._gateway.catalog, place)
+
+    # Catalogs
+
+    def _take_catalog(self, change: CatalogChange) -> None:
+        catalog = decode_catalog(change)
+        check_can_follow(catalog)
+        pending = catalog.pending
+        with self._turn, self._gateway.write_lock:
+            self._check()
+            self._gateway.shard_files.follow(catalog)
+            if pending is not None and self._lacking(pending, {}):
+                self._held = catalog, pending
+            else:
+                self._held = None
+                self.finish()
+                self._adopt_catalog(catalog, _place_at(change))
+
+    def _adopt_catalog(self, catalog: Catalog, place: ReplayPosition) -> None:
+        """Save and adopt a catalog of the source. The caller holds `turn` and the write lock."""
+        gateway, before = self._gateway, self._gateway.catalog
+        source = replace(self._source, place=place)
+        after = replace(self._as_own(catalog, source), pending=None)
+        checkpoint_before_drop(gateway, (one for one in before.definitions if one not in after.definitions))
+        apply_catalog(gateway, after, lambda: self._save(after), is_shown=True)
+        self._source = source
+        for sequence in after.sequences:
+            if sequence not in before.sequences:
+                gateway.sequences.skip_block(sequence)
+        if after.access.roles != before.access.roles:
+            gateway.access.share_roles()
+
+    def _as_own(self, catalog: Catalog, source: Source) -> Catalog:
+        own = self._gateway.catalog
+        return replace(
+            catalog, database_id=own.database_id, position=own.position, archive=own.archive, standby=source
+        )
+
+    def _save(self, catalog: Catalog) -> None:
+        self._check_is_ours()
+        self._gateway.catalogs.keep(catalog)
+        crashpoints.reach("standby-saved")
+
+    def _lacking(self, pending: PendingChange, writers: Mapping[int, ShardWriter]) -> list[int]:
+        """Return the shards that have not applied the pending DDL, counting the uncommitted work of `writers`."""
+        with self._gateway.internal_connection(about_rows=False) as connection:
+            return [
+                home
+                for home, _ in pending.statements
+                if last_change(writers[home].connection if home in writers else connection, home)
+                < pending.number
+            ]
+
+    def _check_is_ours(self) -> None:
+        """Raise errors.Error if another node has advanced the standby, as it can while this node is a replica."""
+        self._check()
+        if self._gateway.catalog.standby != self._source:
+            raise SerializationError("another node applied the source's WAL concurrently")
+
+    # Commits
+
+    def _take_commit(self, commit: Commit) -> None:
+        if self._held is not None:
+            # A source that crashed during DDL redoes it shard by shard, so those commits must be applied together.
+            self._waiting.append(commit)
+            if self._commit_held(*self._held):
+                self._waiting = []
+            return
+        # DuckDB cannot combine everything in one transaction, such as indexing rows that were just modified.
+        is_alone = commit.size_bytes > BATCH_BYTES or _has_ddl(commit)
+        if is_alone:
+            self.finish()
+        self._waiting.append(commit)
+        self._waiting_bytes += commit.size_bytes
+        if is_alone or len(self._waiting) >= BATCH_COMMITS or self._waiting_bytes >= BATCH_BYTES:
+            self.finish()
+        if is_alone:
+            self._conclude_replacement()
+
+    def _conclude_replacement(self) -> None:
+        """Rename a replacement table as its shards have, since the source's catalog may be slow to arrive."""
+        gateway = self._gateway
+        with self._turn, gateway.write_lock:
+            for table in gateway.catalog.tables.values():
+                aside = replacement(gateway, table) if table.state is TableState.DROPPING else None
+                if aside is not None and not exists_on_shard(gateway.instance, aside, aside.placements[0]):
+                    concluded = gateway.catalog.without_table(aside).with_table(
+                        replace(aside, name=table.name)
+                    )
+                    self._adopt_catalog(concluded, self.place)
+
+    def _commit(self, commits: Sequence[Commit]) -> None:
+        place, is_run = _place_at(commits[-1]), False
+        try:
+            with self._turn, self._changing() as transaction:
+                self._run(transaction, commits, place)
+                is_run = True
+        except Error as error:
+            if is_run or len(commits) == 1 or error.retryable:
+                raise
+            self._connections.close()  # They may have the settings of the operation that has failed.
+            self._connections = SessionConnections(
+                self._gateway.instance, self._gateway.transactions, STANDBY
+            )
+            for commit in commits:
+                self._commit([commit])
+        else:
+            self._shard_position = place
+
+    def _commit_held(self, catalog: Catalog, pending: PendingChange) -> bool:
+        """Apply the batched commits and return True, unless that would leave the pending DDL on only some shards."""
+        gateway, last = self._gateway, _place_at(self._waiting[-1])
+        place = replace(last, resume=self.place.resume)
+        with self._turn, gateway.write_lock:
+            try:
+                with self._changing() as transaction:
+                    self._run(transaction, self._waiting, place)
+                    lacking = self._lacking(pending, transaction.writers)
+                    if not lacking:
+                        way_back = encode(gateway.catalog).decode()
+                        self._save(self._as_own(catalog, replace(self._source, way_back=way_back)))
+                    elif len(lacking) < len(pending.statements):
+                        raise _PartialDdlError
+            except _PartialDdlError:
+                return False
+            self._shard_position = place
+            if not lacking:
+                crashpoints.reach("standby-defined")
+                self._held = None
+                self._adopt_catalog(catalog, last)
+        return True
+
+    def _changing(self) -> AbstractContextManager[Transaction]:
+        transactions = self._connections.transactions
+        if self._shard_position is None:
+            with transactions.atomic([REFERENCE_SHARD]) as writers:
+                begin_following(writers[REFERENCE_SHARD], self._source.timeline)
+                self._check_is_ours()
+            self._shard_position = ReplayPosition()
+        return transactions.changing(f"following {self._source.location}")
+
+    def _run(self, transaction: Transaction, commits: Sequence[Commit], place: ReplayPosition) -> None:
+        """Replay the operations of commits in an open transaction."""
+        own = self._connections.transactions
+        numbers = {number for commit in commits for number in commit.shards}
+        self._lock_rows(transaction, numbers)
+        with own.atomic(sorted({REFERENCE_SHARD, *numbers})) as writers:
+            advance_standby_position(
+                writers[REFERENCE_SHARD],
+                self._source.timeline,
+                self._shard_position or ReplayPosition(),
+                place,
+            )
+            operations: Iterable[tuple[int, Operation]] = (
+                one for commit in commits for one in commit.operations()
+            )
+            if len(commits) > 1:
+                # Grouping by shard lets more inserts be merged.
+                operations = sorted(operations, key=lambda one: one[0])
+            for number, some in groupby(operations, key=lambda one: one[0]):
+                self._repeat(writers[number], (operation for _, operation in some))
+        self._check_is_ours()
+
+    def _repeat(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
+        settings, size_bytes = self._connections.transactions.deviating(), 0
+        # The standby logs no directives, which its own replicas may not understand yet.
+        for operation in (
+            one for logged in joined(operations) for one in expanded(writer.connection, logged)
+        ):
+            self._check()
+            writer.keyed.apply(operation, settings)
+            writer.record(replace(operation, head=0))  # The operation needs no further merging.
+            size_bytes += _size_bytes(operation)
+            if size_bytes >= LARGE_BYTES:
+                writer.log_pending()
+                size_bytes = 0
+
+    def _lock_rows(self, transaction: Transaction, numbers: set[int]) -> None:
+        """Wait for SERIALIZABLE readers of these shards. The log does not say which tables a commit writes."""
+        locks = self._gateway.transactions.locks
+        for table in self._gateway.catalog.ready_tables():
+            try:
+                for number in numbers.intersection(table.placements):
+                    locks.acquire(transaction.id, rows_of(table, number), Mode.EXCLUSIVE, timeout_s=_LOCK_S)
+            except LockTimeoutError:
+                raise LockTimeoutError(
+                    f'a transaction holds a lock on the rows of "{table.name}"',
+                    hint="The standby resumes when that transaction ends. See SHOW LOCKS.",
+                ) from None
+
+
+class _PartialDdlError(Exception):
+    """This rolls back a transaction that applied pending DDL to only some of its shards."""
+
+
+def _place_of_shards(gateway: Gateway, source: Source) -> ReplayPosition | None:
+    with gateway.internal_connection(about_rows=False) as connection:
+        return followed(connection, source.timeline)
+
+
+def _later(place: ReplayPosition, other: ReplayPosition | None) -> ReplayPosition:
+    return place if other is None else ReplayPosition(*map(max, astuple(place), astuple(other)))
+
+
+def _place_at(change: Change) -> ReplayPosition:
+    return ReplayPosition(change.position, change.resume, change.time_us)
+
+
+def _has_ddl(commit: Commit) -> bool:
+    return any(first_word(operation.sql) in _DDL_VERBS for _, operation in commit.operations())
+
+
+def _size_bytes(operation: Operation) -> int:
+    """Estimate an operation's memory use without its rows, which the writer counts itself."""
+    given = operation.parameters or ()
+    values = given.values() if isinstance(given, Mapping) else given
+    return len(operation.sql) + sum(len(one) if isinstance(one, str | bytes) else 8 for one in values)
+
+
+def decode_catalog(change: CatalogChange) -> Catalog:
+    """Decode a catalog of the source. Raises LogDamagedError."""
+    try:
+        return decode(change.data)
+    except ValueError as error:
+        raise LogDamagedError(
+            f"could not read the catalog at position {change.position} of the source's WAL: {error}",
+            hint="A later version of duckraft may have written it. Upgrade a standby before its source.",
+        ) from None

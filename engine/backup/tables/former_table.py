@@ -1,0 +1,194 @@
+"""This module describes a table in a restored database, and generates the SQL to recreate it under any name.
+
+`table_restore.py` checks that the name is free and runs the statements.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+
+from ...catalog.model import Catalog, KeyKind, Sequence, Table, UniqueKey
+from ...catalog.triggers import Trigger, triggers_of
+from ...commands.ddl.blueprints import Blueprint, declared_blueprint
+from ...commands.ddl.sequences import sequences_used_by
+from ...gateway.gateway import Gateway
+from ...gateway.home import HOME
+from ...gateway.outline import Definition, foreign_keys
+from ...gateway.shards.declarations import declared_constraints
+from ...gateway.shards.definitions import Constraint, default_name
+from ...gateway.shards.names import table_on
+from ...lazy import dataclass
+from ...parser.constraints import without_foreign_keys
+from ...parser.declared_types import POSTGRESQL, declared_types, redeclared
+from ...parser.sequences import with_sequences
+from ...storage import duck
+from ...types import Column, quote_identifier, quote_string
+
+Name = tuple[str, str]
+"""A name is a (schema, name) pair."""
+
+
+def sql_name(name: Name) -> str:
+    """Return a fully qualified SQL name, which is unambiguous whatever is attached."""
+    return ".".join(map(quote_identifier, (HOME, *name)))
+
+
+def folded(name: Name) -> Name:
+    """Return a name in lowercase, as the catalog keys it."""
+    return name[0].lower(), name[1].lower()
+
+
+def display_name(name: Name) -> str:
+    """Format a name for display."""
+    return name[1] if name[0].lower() == "main" else ".".join(name)
+
+
+@dataclass(frozen=True, slots=True)
+class FormerSequence:
+    """This is a past sequence. `options` follows the name in CREATE SEQUENCE, and `step` is the increment."""
+
+    kept: Sequence
+    options: str
+    step: int
+    cycles: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FormerTable:
+    """This describes a table as of the restore target.
+
+    - `catalog` is its database's catalog, and `constraints` the result of `declared_constraints`.
+    - `sequences` are those that it uses or owns.
+    - `foreign_keys` are its own, each as the clause after ADD. `referring` has the DDL of those that reference it.
+    - `stored` is the table in a database that holds its rows, which for a distributed table is a group.
+    """
+
+    catalog: Catalog
+    blueprint: Blueprint
+    constraints: list[tuple[Constraint, str]]
+    sequences: list[FormerSequence]
+    foreign_keys: list[str]
+    referring: list[Definition]
+    triggers: list[Trigger]
+    stored: Table
+
+    @classmethod
+    def of(cls, past: Gateway, table: Table, source: Gateway) -> FormerTable:
+        """Describe a table of `past`. `source` is that database, or a group that stores it. Raises errors.Error."""
+        catalog, stored = past.catalog, source.catalog.tables[table.key]
+        drawn = sequences_used_by(past, [table])
+        owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
+        with source.internal_connection() as connection:
+            blueprint = replace(declared_blueprint(connection, stored), table=table)
+            constraints = declared_constraints(connection, stored)
+        with past.internal_connection() as connection:
+            sequences = [_sequence(connection, one) for one in (*drawn, *owned)]
+        own: list[str] = []
+        referring: list[Definition] = []
+        children = {
+            (one.key, key.name)
+            for one in catalog.listed_tables()
+            for key in one.foreign_keys
+            if key.parent_key == table.key
+        }
+        for one in (one for one in foreign_keys(past) if one.kind == "foreign key"):
+            place = folded((one.schema, one.name))
+            clause = one.sql.removeprefix(
+                f"ALTER TABLE {quote_identifier(one.schema)}.{quote_identifier(one.name)} ADD "
+            )
+            if place == table.key:
+                own.append(clause)
+            elif any(
+                child == place and clause.startswith(f"CONSTRAINT {quote_identifier(name)} ")
+                for child, name in children
+            ):
+                referring.append(one)
+        triggers = [one for one in triggers_of(catalog) if one.table[1:] == table.key]
+        return cls(catalog, blueprint, constraints, sequences, own, referring, triggers, stored)
+
+    @property
+    def table(self) -> Table:
+        """Return the table's catalog entry."""
+        return self.blueprint.table
+
+    @property
+    def columns(self) -> list[Column]:
+        """Return the columns that are not generated."""
+        return [column for column in self.table.columns if column.name not in self.blueprint.generated]
+
+    def rows_sql(self, source: Gateway) -> str:
+        """Return a query for the non-generated columns of all rows in a restored database or group."""
+        table = source.catalog.tables[self.table.key]
+        listed = ", ".join(quote_identifier(column.name) for column in self.columns)
+        return " UNION ALL ".join(
+            f"SELECT {listed} FROM {table_on(home, table.schema, table.name)}" for home in table.homes
+        )
+
+    def statements(
+        self, name: Name, sequences: Mapping[Name, Name], placed: str, index_name: Callable[[str], str]
+    ) -> list[str]:
+        """Return the DDL that creates the empty table, without foreign keys and triggers.
+
+        `sequences` maps the keys of its sequences to their replacements. `placed` holds the sharding clauses, and
+        `index_name` returns the new name of an index.
+        """
+        table = self.table
+        kept = {key.name.lower(): key for key in table.declared_global_keys if key.kind is KeyKind.INDEX}
+        indexes = []
+        for index, is_unique, keys, comment in self.blueprint.indexes:
+            key = kept.get(index.lower())  # The key's condition is stored in parentheses.
+            condition = f" WHERE {key.condition[1:-1]}" if key is not None and key.condition else ""
+            indexes.append((index_name(index), is_unique or key is not None, keys + condition, comment))
+        columns_sql = f"{self._columns_sql(sequences)} {placed}"
+        renamed = replace(table, name=name[1])
+        blueprint = replace(self.blueprint, table=renamed, columns_sql=columns_sql, indexes=tuple(indexes))
+        return blueprint.statements(f"{HOME}.{quote_identifier(name[0])}")
+
+    def _columns_sql(self, sequences: Mapping[Name, Name]) -> str:
+        def drawn(name: tuple[str, ...]) -> Name | None:
+            return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
+
+        head = "CREATE TABLE t "
+        text = without_foreign_keys(head + with_sequences(self.blueprint.columns_sql, drawn))
+        text = redeclared(text, declared_types(self.table.columns), lambda kind, _: f"{POSTGRESQL}.{kind}")
+        kept = [
+            self._constraint(key) for key in self.table.declared_global_keys if key.kind is not KeyKind.INDEX
+        ]
+        return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *kept]) + ")"
+
+    def _constraint(self, key: UniqueKey) -> str:
+        is_usual = key.name == default_name(self.table.name, key.kind, key.columns)
+        named = "" if is_usual else f"CONSTRAINT {quote_identifier(key.name)} "
+        timing = " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
+        return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
+
+    def constraint_names(self, made: list[Constraint]) -> list[str]:
+        """Return the user-given constraint names, in the order of a new table's constraints `made`."""
+        given: dict[str, list[str]] = {}
+        for one, name in self.constraints:
+            given.setdefault(one.text, []).append(name)
+        return [given[one.text].pop(0) if given.get(one.text) else "" for one in made]
+
+    def sequence_statements(self, former: FormerSequence, name: Name, last: int | None) -> list[str]:
+        """Return the SQL that recreates a sequence. `last` is the last value that it may have issued."""
+        text, first = sql_name(name), former.kept.first
+        made = [f"CREATE SEQUENCE {text} {former.options}"]
+        if last is not None:
+            made.append(f"SELECT setval({quote_string(text)}, {last})")
+        elif first is not None:
+            made.append(f"ALTER SEQUENCE {text} RESTART WITH {first}")
+        comments = (one for one in self.catalog.comments if one.is_about("SEQUENCE", *former.kept.key))
+        return made + [replace(one, schema=name[0], name=name[1]).sql for one in comments]
+
+
+def _sequence(connection: duck.Connection, sequence: Sequence) -> FormerSequence:
+    ((start, lowest, highest, step, cycles),) = duck.rows(
+        connection,
+        "SELECT start_value, min_value, max_value, increment_by, cycle FROM system.main.duckdb_sequences()"
+        " WHERE database_name = $1 AND system.main.lower(schema_name) = $2"
+        " AND system.main.lower(sequence_name) = $3",
+        [HOME, *sequence.key],
+    )
+    options = f"INCREMENT BY {step} MINVALUE {lowest} MAXVALUE {highest} START WITH {start}"
+    return FormerSequence(sequence, f"{options} {'CYCLE' if cycles else 'NO CYCLE'}", step, cycles)

@@ -1,0 +1,146 @@
+"""This module presents distributed tables to the planner and executor, with each replication group as one shard."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from ..lazy import dataclass
+from ..sharding import SpreadStrategy
+from .model import REFERENCE_SHARD, Catalog, DistributedTable, Table
+
+if TYPE_CHECKING:
+    from ..sharding import Strategy
+    from ..sharding.strategy import KeyColumn, Predicates, Value
+
+_FIRST_GROUP = 1 << 20
+"""This is the placement number of the first replication group. No shard file has such a number."""
+
+
+@dataclass(frozen=True, slots=True)
+class ByGroup:
+    """This strategy assigns another strategy's parts to groups. `numbers` has the group index of each part."""
+
+    parts: Strategy
+    numbers: tuple[int, ...]
+
+    @property
+    def kind(self) -> str:
+        """Return the kind of the underlying strategy."""
+        return self.parts.kind
+
+    @property
+    def key(self) -> tuple[KeyColumn, ...]:
+        """Return the shard key columns."""
+        return self.parts.key
+
+    @property
+    def shard_count(self) -> int:
+        """Return the number of groups."""
+        return max(self.numbers) + 1
+
+    def shard_of(self, values: Sequence[Value]) -> int:
+        """Return the index of the group that stores a key."""
+        return self.numbers[self.parts.shard_of(values)]
+
+    def shard_sql(self, columns: Sequence[str]) -> str:
+        """Return an SQL expression for the index of a row's group."""
+        part, count = self.parts.shard_sql(columns), self.shard_count
+        if self.numbers == tuple(range(len(self.numbers))):
+            return part
+        if self.numbers == tuple(number % count for number in range(len(self.numbers))):
+            return f"({part} % {count})::INTEGER"
+        return f"system.main.list_extract({list(self.numbers)}::INTEGER[], {part} + 1)"
+
+    def shards_for(self, predicates: Predicates) -> frozenset[int]:
+        """Return the indexes of the groups that can have rows matching all predicates."""
+        return frozenset(self.numbers[part] for part in self.parts.shards_for(predicates))
+
+    def clause(self) -> str:
+        """Return the sharding clause of the underlying strategy."""
+        return self.parts.clause()
+
+    def describe_shard(self, shard: int) -> str:
+        """Return a readable description of the rows that a group stores."""
+        mine = [part for part, number in enumerate(self.numbers) if number == shard]
+        return self.parts.describe_shard(mine[0]) if len(mine) == 1 else f"{len(mine)} parts"
+
+    def to_json(self) -> dict[str, Any]:
+        """Return JSON that is equal only for strategies that distribute equal keys identically."""
+        return {**self.parts.to_json(), "numbers": list(self.numbers)}
+
+
+def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
+    """Return a distributed table as the executor sees it.
+
+    Each group is one shard, and all copies of a reference table together are one. `groups` is the sorted list of the
+    groups of all tables that it will be compared with.
+    """
+    if one.table.is_reference:
+        return replace(one.table, placements=(_FIRST_GROUP - 1,), groups=tuple(sorted(one.groups)))
+    table = _planned(one, {group: place for place, group in enumerate(groups, _FIRST_GROUP)})
+    if isinstance(one.table.strategy, SpreadStrategy):
+        table = replace(table, strategy=SpreadStrategy(len(table.placements)))
+    return replace(table, groups=tuple(dict.fromkeys(one.groups)))
+
+
+def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
+    """Return a catalog's local tables, and its distributed tables as `placed` presents them."""
+    groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
+    return catalog.tables | {key: placed(one, groups) for key, one in catalog.grouped.items()}
+
+
+def is_stored_with(other: Table, table: Table) -> bool:
+    """Return whether every process that stores a part of `table` also stores a part of `other`."""
+    return other.is_distributed == table.is_distributed and set(other.groups) >= set(table.groups)
+
+
+def groups_for(tables: Iterable[DistributedTable]) -> list[str]:
+    """Return the sorted groups that a statement on these tables needs.
+
+    If all are reference tables, any group that has all of them will do.
+    """
+    tables = list(tables)
+    spread = {group for one in tables if not one.table.is_reference for group in one.groups}
+    copies = [set(one.groups) for one in tables if one.table.is_reference]
+    common = set.intersection(*copies) if copies else spread
+    if spread <= common:
+        return sorted(spread or common)
+    return sorted(spread.union(*copies))
+
+
+def planner_catalog(
+    catalog: Catalog, groups: Sequence[str], hidden: Collection[str] = (), *, with_others: bool = False
+) -> Catalog:
+    """Return a planner's catalog in which the shards of distributed tables are indexes into `groups`.
+
+    A reference table stays one only if all these groups have it; otherwise it is read from one of them. `hidden` has
+    the lowercase names that temporary tables shadow. `with_others` adds the local tables, each as a single shard after
+    the last group.
+    """
+    places = {group: place for place, group in enumerate(groups)}
+    tables = {
+        key: _planned(one, places)
+        for key, one in catalog.grouped.items()
+        if (places.keys() & set(one.groups) if one.table.is_reference else places.keys() >= set(one.groups))
+    }
+    here = {
+        table.key: replace(table, strategy=SpreadStrategy(1), placements=(len(groups),))
+        for table in (catalog.ready_tables() if with_others else ())
+    }
+    found = here | tables
+    for name in hidden:
+        found.pop(("main", name), None)
+    return replace(catalog, tables=found, grouped={}, sequences=(), pending=None)
+
+
+def _planned(one: DistributedTable, places: Mapping[str, int]) -> Table:
+    if one.table.is_reference:
+        if places.keys() <= set(one.groups):
+            return replace(one.table, placements=(REFERENCE_SHARD,))
+        first = next(place for group, place in places.items() if group in one.groups)
+        return replace(one.table, strategy=SpreadStrategy(1), placements=(first,))
+    groups = list(dict.fromkeys(one.groups))
+    strategy = ByGroup(one.table.strategy, tuple(map(groups.index, one.groups)))
+    return replace(one.table, strategy=strategy, placements=tuple(places[group] for group in groups))

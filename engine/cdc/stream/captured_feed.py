@@ -1,0 +1,262 @@
+"""This feed reads the rows that commits have logged for subscribers (`catalog/capture.py`).
+
+They cover all of a table's changes only while it is captured and no DDL rewrites it, which the logged catalogs show.
+Nothing is delivered outside those periods. For local tables, `UncapturedError` then requests a private copy. For
+distributed tables, the subscription ends at a position after the DDL.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from ...backup.replay import BATCH_BYTES
+from ...catalog.capture import is_streamed
+from ...catalog.uncommitted import Key
+from ...errors import InternalError
+from ...gateway.columns import described_columns
+from ...storage import settings
+from ...storage.archive.changes import CatalogChange, Change
+from ...transactions.distributed.steps import HOME
+from ...types import Row
+from . import net_changes, positions
+from .copies import missing, shown_name, wait
+from .feed import Decoded, StartPoint, definition_of, is_changing
+from .logs import Entry, Log, MergedLogs, base_before, table_of, values_of
+from .row_buffer import ChangeBuffer
+from .snapshots import read_snapshot
+
+if TYPE_CHECKING:
+    from ...catalog.model import Catalog, Table
+    from ...storage.archive.timeline import Timeline
+    from .privileges import Subscriber
+
+_BATCH = 4096
+"""One query computes the net changes of up to this many transactions."""
+_STALLED_S = 10.0
+"""After this long without progress, the feed checks whether a group is gone."""
+
+
+class UncapturedError(Exception):
+    """A local table's changes are not all in the log, at least up to this position."""
+
+    def __init__(self, position: int) -> None:
+        super().__init__(position)
+        self.position = position
+
+
+class CapturedFeed:
+    """This `Feed` reads captured rows. `tables` carries over the definitions from an earlier feed, if any."""
+
+    def __init__(
+        self, subscriber: Subscriber, timeline: Timeline, beginning: StartPoint, tables: Sequence[Table] = ()
+    ) -> None:
+        gateway, after = subscriber.gateway, beginning.after
+        self._subscriber = subscriber
+        self._timeline = timeline
+        self._is_time = beginning.is_time
+        self._wait = partial(wait, gateway, timeline)
+        base = base_before(timeline, after, is_time=self._is_time)
+        if base is None:
+            raise positions.expired(self._text(after))
+        self._home = home = Log(HOME, timeline, base, after, gateway.scratch.path, is_time=self._is_time)
+        if not home.read(after) and home.horizon <= after:
+            raise positions.ahead(self._text(after))
+        self._logs = MergedLogs(
+            home, after, gateway.catalog.archive.key_file, gateway.scratch.path, self._wait
+        )
+        self._owners: dict[Key, set[str]] = {}
+        """This maps each table to the logs that currently have its changes."""
+        self._advanced = after, time.monotonic()
+        self._follow()
+        if self._is_time and (beginning.with_snapshot or not beginning.is_exact):
+            self._skip(is_starting=True)
+        self.start = self.position
+        self._defined = [self._find(key) for key in subscriber.keys]
+        self.tables = list(tables) or [self._stored(table) for table in self._defined]
+        if not self._is_time and not self._is_whole():
+            raise UncapturedError(after)
+        subscriber.check_past(self.catalog)
+        self.connection = gateway.instance.cursor()
+        settings.apply_baseline(self.connection)
+        self._caught = {one.key: ChangeBuffer(self.connection, at, one) for at, one in enumerate(self.tables)}
+        self._is_checked = not self._is_time
+
+    @property
+    def catalog(self) -> Catalog:
+        if self._home.catalog is None:
+            raise InternalError("a base backup has no catalog")
+        return self._home.catalog
+
+    @property
+    def position(self) -> int:
+        return self._logs.position
+
+    @property
+    def time_us(self) -> int:
+        return self.position if self._is_time else self._home.time_us
+
+    def snapshot(self) -> list[str]:
+        caught = list(self._caught.values())
+        read_snapshot(self._subscriber.gateway, self._timeline, self.start, caught, self._owners)
+        return [f"SELECT * EXCLUDE (change, sign) FROM {one.name}" for one in caught]
+
+    def decode(self, limit: int | None) -> Decoded | None:
+        for caught in self._caught.values():
+            caught.clear()
+        if not self._is_checked and (ended := self._check(self.position)) is not None:
+            return ended
+        if decoded := self._commits(limit):
+            return decoded
+        firsts = self._logs.peek(limit)
+        if entry := next((one for one in firsts if isinstance(one.change, CatalogChange)), None):
+            self._take_catalog(entry)
+            return self._check(entry.key) or Decoded([replace(entry.change, position=entry.key)], ())
+        self._watch_progress()
+        return None
+
+    def close(self) -> None:
+        self.connection.close()
+
+    # Rows
+
+    def _commits(self, limit: int | None) -> Decoded | None:
+        """Decode the next commits, up to a catalog change. Return None if there are none."""
+        changes: list[Change] = []
+        values: dict[Key, list[Row]] = {key: [] for key in self._caught}
+        wanted, size_bytes = set[str]().union(*self._owners.values()), 0
+        while len(changes) < _BATCH and size_bytes < BATCH_BYTES:
+            firsts = self._logs.peek(limit)
+            if not firsts or any(isinstance(one.change, CatalogChange) for one in firsts):
+                break
+            if (parts := self._logs.take_commits(firsts, wanted)) is None:
+                break
+            if parts:
+                size_bytes += sum(self._catch(len(changes), part, values) for part in parts)
+                changes.append(replace(firsts[0].change, position=firsts[0].key))
+        for key, rows in values.items():
+            self._caught[key].add_values(rows)
+        if all(one.is_empty for one in self._caught.values()):
+            return Decoded(changes, ()) if changes else None
+        return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._caught.values()])
+
+    def _catch(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
+        """Buffer a commit's rows under its number in the batch. Return the bytes of those not added to `values`."""
+        size_bytes = 0
+        for operation in entry.captured():
+            if entry.log in self._owners.get(key := table_of(operation), ()):
+                if operation.rows is None:
+                    values[key] += [(number, *row) for row in values_of(operation)]
+                else:
+                    self._caught[key].add_chunk(number, operation.rows)
+                    size_bytes += len(operation.rows.data)
+        return size_bytes
+
+    def _watch_progress(self) -> None:
+        if self.position != self._advanced[0]:
+            self._advanced = self.position, time.monotonic()
+        elif time.monotonic() > self._advanced[1] + _STALLED_S:
+            self._advanced = self.position, time.monotonic()
+            for name in self._logs.logs.keys() - {HOME}:
+                self._logs.check_exists(name)
+
+    # Catalogs
+
+    def _take_catalog(self, entry: Entry) -> None:
+        self._logs.logs[entry.log].take()
+        self._follow()
+
+    def _follow(self) -> None:
+        grouped = self.catalog.grouped if self._is_time else {}
+        self._logs.follow({group.lower() for one in grouped.values() for group in one.groups})
+        for key in self._subscriber.keys:
+            groups = sorted({group.lower() for group in grouped[key].groups}) if key in grouped else [HOME]
+            # Each copy of a reference table has all its changes.
+            self._owners[key] = set(
+                groups[:1] if key in grouped and grouped[key].table.is_reference else groups
+            )
+
+    def _check(self, key: int) -> Decoded | None:
+        """Return the final batch if the logs lack changes after the entry with this key, or else None."""
+        self._is_checked = True
+        if self._is_whole():
+            return None
+        if not self._is_time:
+            raise UncapturedError(key)
+        if (table := self._redefined()) is None:
+            raise positions.uncaptured(shown_name(*self._uncaptured()[0]), self._text(self.position))
+        self._logs.position = key
+        self._skip(is_starting=False)
+        return Decoded([CatalogChange(self.position, self.position, 0, b"")], (), table)
+
+    def _is_whole(self) -> bool:
+        return self._redefined() is None and not self._uncaptured()
+
+    def _redefined(self) -> Table | None:
+        """Return a table whose definition has changed or may be changing, or None."""
+        for table in self._defined:
+            now = self.catalog.listed_table(*table.key)
+            if now is None or definition_of(now) != definition_of(table) or self._is_changing(table.key):
+                return table
+        return None
+
+    def _catalogs(self, key: Key) -> Iterable[Catalog | None]:
+        return (self._logs.logs[name].catalog for name in {HOME, *self._owners[key]})
+
+    def _is_changing(self, key: Key) -> bool:
+        return any(one is not None and is_changing(one, key) for one in self._catalogs(key))
+
+    def _uncaptured(self) -> list[Key]:
+        keys, grouped = self._subscriber.keys, () if self._is_time else self.catalog.grouped
+        return [
+            key
+            for key in keys
+            if key in grouped or not all(one and is_streamed(one, key) for one in self._catalogs(key))
+        ]
+
+    def _skip(self, *, is_starting: bool) -> None:
+        """Skip changes until DDL on the tables has ended and, if `is_starting`, until they are captured."""
+
+        def is_unsettled(key: Key) -> bool:
+            one = self.catalog.grouped.get(key)
+            return self._is_changing(key) or bool(one and one.change) or key in self.catalog.resharding.closed
+
+        while any(map(is_unsettled, self._subscriber.keys)) or (is_starting and not self._all_capture()):
+            firsts = self._logs.peek(None)
+            for entry in firsts:
+                self._logs.logs[entry.log].take()
+                self._logs.position = entry.key
+            if any(isinstance(one.change, CatalogChange) for one in firsts):
+                self._follow()
+            if not firsts:
+                self._watch_progress()
+                self._wait()
+        self._logs.trust()
+
+    def _all_capture(self) -> bool:
+        setting = self.catalog.archive.capture
+        logs = self._logs.logs.values()
+        lacks = any(self.catalog.listed_table(*key) for key in self._uncaptured())
+        return not lacks and all(one.catalog and one.catalog.archive.capture == setting for one in logs)
+
+    def _find(self, key: Key) -> Table:
+        if (table := self.catalog.listed_table(*key)) is not None:
+            return table
+        if not self._is_time:
+            raise UncapturedError(self.position)  # A transaction may be replacing it.
+        raise missing(key, self._text(self.position))
+
+    def _stored(self, table: Table) -> Table:
+        """Return a table without its generated columns, which only the live database can identify."""
+        gateway = self._subscriber.gateway
+        live = gateway.placed.table(*table.key)
+        if not self._is_time and (live is None or live.columns != table.columns):
+            raise UncapturedError(self.position)
+        generated = () if live is None else described_columns(gateway, live).generated
+        return replace(table, columns=tuple(one for one in table.columns if one.name not in generated))
+
+    def _text(self, position: int) -> str:
+        return positions.position_text(self._timeline.name, position, is_time=self._is_time)

@@ -1,0 +1,253 @@
+"""This module presents replication groups to the planner as shards, and caches the plans.
+
+A plan reports whether it also reads local data, so that `query_execution.py` can read everything from one snapshot.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Hashable, Sequence
+from typing import TYPE_CHECKING
+
+from ....cache import BoundedCache
+from ....catalog.distributed import groups_for, planner_catalog
+from ....catalog.model import REFERENCE_SHARD, DistributedTable, Table
+from ....commands.ddl.user_types import inline_user_types
+from ....commands.explain import check_binds
+from ....executor.context import Context
+from ....executor.dml.pinned_keys import PinnedRows
+from ....executor.queries.planner_environment import SessionEnvironment, has_stable_binding
+from ....executor.remote.group_sessions import GroupSessions
+from ....gateway.connections.transport import are_plain
+from ....gateway.gateway import Gateway
+from ....gateway.shards.stub_tables import numbered_name, with_rowid
+from ....lazy import dataclass
+from ....node_requests import Hint
+from ....parser.fingerprint import number_parameters
+from ....planner.cache import CAPACITY, LONGEST_TEXT, plan_key
+from ....planner.distributed.environment import Exchanges
+from ....planner.fallback import Source, Sources, plan_fallback
+from ....planner.plan import Plan
+from ....planner.planner import Shards, plan_query
+from ....planner.tier import Tier
+from ....types import Parameters
+from ..names.named_tables import called_macro, calls_sequence, scans_in, texts_reached
+from .statistics import GroupStatistics
+
+if TYPE_CHECKING:
+    from ....executor.queries.fragment_schemas import FragmentSchemas
+
+_NOT_ROUTED = re.compile("rowid|current_setting", re.IGNORECASE)
+"""A group has row numbers and global settings of its own."""
+_MARK = "OVER GROUPS "
+"""This prefix separates these shapes in the plan cache, because their placements are groups and not local shards."""
+
+
+@dataclass(frozen=True, slots=True)
+class GroupPlan:
+    """A `GroupPlan` is a plan whose shards are groups.
+
+    `groups` is indexed by placement, `reads_here` says whether it also reads local data, and `forms` caches the schemas
+    of its fragments.
+    """
+
+    plan: Plan
+    groups: Sequence[str]
+    reads_here: bool
+    forms: FragmentSchemas
+
+    def group_of(self, place: int) -> str:
+        """Return the group that reads a placement, or "" for the local database.
+
+        Reference tables are read by the first group, whose session is most likely to be open.
+        """
+        return (*self.groups, "")[0 if place == REFERENCE_SHARD else place]
+
+    @property
+    def hints(self) -> Hint:
+        """Return the hints to send with a fragment whose schema is known."""
+        if not self.plan.is_bound:
+            return Hint.PLANNED
+        is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
+        return Hint.PLANNED | Hint.BOUND | (Hint.PLAIN_TYPES if is_plain else Hint.NONE)
+
+    def groups_read(self) -> set[str]:
+        """Return the groups that the plan reads."""
+        return {self.group_of(place) for place in self.plan.places()} - {""}
+
+
+def _bound_plans(_gateway: Gateway) -> BoundedCache[Hashable, tuple[tuple[int, ...], Plan]]:
+    """A database caches its bound plans, each with the size classes of its tables."""
+    return BoundedCache(CAPACITY)
+
+
+def plan_distributed(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[DistributedTable],
+    sql: str,
+    parameters: Parameters,
+    *,
+    is_explained: bool = False,
+) -> GroupPlan:
+    """Plan a query on `tables`. `is_explained` requests all estimates and hints. Raises errors.Error."""
+    planned = _plan(context, sessions, tables, sql, parameters, is_explained=is_explained)
+    if _exports_states(planned) and _has_several_duckdb_versions(context.gateway):
+        reason = "aggregate states cannot be exchanged while nodes run different versions of DuckDB"
+        return plan_gather(context, sessions, tables, sql, parameters, reason)
+    return planned
+
+
+def _exports_states(planned: GroupPlan) -> bool:
+    pieces = (piece for fragment in planned.plan.all_fragments() for piece in fragment.pieces)
+    return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
+
+
+def _has_several_duckdb_versions(gateway: Gateway) -> bool:
+    """Return whether the nodes run different DuckDB versions, as during a rolling upgrade."""
+    return gateway.cluster is not None and len({node.duckdb for node in gateway.cluster.nodes()} - {""}) > 1
+
+
+def _plan(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[DistributedTable],
+    sql: str,
+    parameters: Parameters,
+    *,
+    is_explained: bool,
+) -> GroupPlan:
+    groups, known = groups_for(tables), context.gateway.shared(_bound_plans)
+    key = None if is_explained else _key(context, tables, sql, parameters)
+    sizes, plan = known.get(key, ((), None))
+    if (
+        plan is not None
+        and sizes == GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes()
+    ):
+        return _group_plan(context, sessions, plan, groups)
+    in_force = context.gateway.catalog
+    catalog = planner_catalog(in_force, groups, with_others=True)
+    samples = GroupStatistics(context, sessions, groups, [catalog.tables[one.table.key] for one in tables])
+    environment = SessionEnvironment(context, catalog, len(groups), texts_reached(context, sql))
+    may_route = called_macro(context, sql) is None and not calls_sequence(sql) and not _NOT_ROUTED.search(sql)
+
+    def sources() -> Sources:
+        if not context.connections.snapshots.is_held:  # An error here would end a held snapshot too early.
+            check_binds(context, sql, 0, parameters)
+        return _sources(context, groups, sql, parameters)
+
+    with context.binder.given(parameters) as binder:
+        shards = Shards(
+            planner_catalog(in_force, groups, context.temporaries),
+            binder,
+            frozenset(Tier) if may_route else frozenset(Tier) - {Tier.ROUTE},
+            exchanges=Exchanges(environment, samples, with_estimates=is_explained),
+            remote_sources=sources,
+        )
+        planned = plan_query(sql, parameters, shards)
+    plan = planned.plan
+    if planned.shape is not None and _is_shared(context, tables):
+        context.plans.keep(_MARK + sql, planned.shape)
+    if (
+        key is not None
+        and plan.is_bound
+        and samples.is_complete
+        and not plan.reads_more
+        and has_stable_binding(context, sql)
+    ):
+        known[key] = GroupStatistics(context, sessions, groups, _tables_of(plan)).size_classes(), plan
+    return _group_plan(context, sessions, plan, groups)
+
+
+def plan_gather(
+    context: Context,
+    sessions: GroupSessions,
+    tables: Sequence[DistributedTable],
+    sql: str,
+    parameters: Parameters,
+    reason: str,
+) -> GroupPlan:
+    """Return the fallback plan, which runs the user's SQL on the coordinator. Raises errors.Error."""
+    groups = groups_for(tables)
+    with context.binder.given(parameters) as binder:
+        plan = plan_fallback(_sources(context, groups, sql, parameters), parameters, binder, reason)
+    return _group_plan(context, sessions, plan, groups)
+
+
+def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Parameters) -> Sources:
+    catalog, sources = planner_catalog(context.gateway.catalog, groups), []
+    texts = list(texts_reached(context, number_parameters(sql), expands=True))
+    # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
+    words = " ".join([*texts, repr(parameters)]).lower()
+    likely = {key for key in catalog.tables if key[1] in words or not key[1].isidentifier()} or set(
+        catalog.tables
+    )
+    for text in texts:
+        scans = []
+        for one, is_numbered in scans_in(context, text):
+            if one.table.key in likely:
+                table = catalog.tables[one.table.key]
+                scans.append(("main", numbered_name(table).lower()) if is_numbered else table.key)
+                catalog.tables[scans[-1]] = with_rowid(table) if is_numbered else table
+        sources.append(Source(inline_user_types(context.gateway, text), scans))
+    return sources, catalog
+
+
+def _is_shared(context: Context, tables: Sequence[DistributedTable]) -> bool:
+    # A plan's placements index the groups of its tables, which may have moved since they were resolved.
+    return (
+        context.plans_are_shared and not context.temporaries and context.gateway.catalog.has_grouped(tables)
+    )
+
+
+def _key(context: Context, tables: Sequence[DistributedTable], sql: str, parameters: Parameters) -> Hashable:
+    """Return a bound plan's cache key, which covers all but table sizes, or None if it must not be cached."""
+    gateway = context.gateway
+    typed = plan_key(sql, parameters)
+    if (
+        not _is_shared(context, tables)
+        or typed is None
+        or len(values := repr(parameters)) + len(sql) > LONGEST_TEXT
+    ):
+        return None
+    settings = context.connections.deviating(gateway.settings_version) if gateway.settings_version else ()
+    return typed, values, gateway.catalog.version, settings
+
+
+def _tables_of(plan: Plan) -> list[Table]:
+    return [route.table for route in plan.routes]
+
+
+def known_group(
+    context: Context, tables: Sequence[DistributedTable], sql: str, parameters: Parameters
+) -> str | None:
+    """Return the single group to which the plan cache routes this query, or None if there is no such route."""
+    if context.temporaries or not context.plans_are_shared:
+        return None
+    place = context.plans.shard(_MARK + sql, parameters, context.gateway.catalog.version)
+    return None if place is None else groups_for(tables)[0 if place == REFERENCE_SHARD else place]
+
+
+def known_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Sequence[str]] | None:
+    """Return the shard keys to which a routed query of one table is limited, and the literals that they may need."""
+    shape, literals = context.plans.routed_shape(_MARK + sql, context.gateway.catalog.version) or (None, ())
+    if shape is None or shape.unique is not None or len(shape.routers) != 1:
+        return None
+    pinned = PinnedRows.of_conditions(
+        table, [comparison for comparison, _, _ in shape.routers[0].comparisons]
+    )
+    return None if pinned is None else (pinned, literals)
+
+
+def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
+    forms = sessions.forms.of(plan, context.gateway.settings_version)
+    return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
+
+
+def _is_here(groups: Sequence[str], table: Table) -> bool:
+    """Return whether a planned table is local."""
+    return table.placements == (len(groups),)
+
+
+def _reads_here(groups: Sequence[str], plan: Plan) -> bool:
+    return plan.reads_more or any(_is_here(groups, route.table) for route in plan.routes)

@@ -1,0 +1,128 @@
+"""This module rebuilds expression indexes when a user-defined macro or type that they use is redefined.
+
+DuckDB finds a deleted row's index entry by evaluating the current expression. If that differs from the one that built
+the entry, a DELETE brings down the whole instance, and does so again on every WAL replay. A catalog index stores no
+entries. If it is unique, the rows are first checked against the new definition.
+
+Dropped macros and types are not handled here: their tables reject writes until they are back or the index is dropped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+
+from ...catalog.model import Definition, KeyKind, Table, UniqueKey
+from ...errors import DataError, Error, IntegrityError, ProgrammingError
+from ...gateway.composed import ComposedSql
+from ...gateway.connections import SessionConnections
+from ...gateway.gateway import Gateway
+from ...gateway.shards.definitions import texts_of, texts_of_indexed
+from ...parser.mentions import identifiers
+from ...storage import duck
+from .catalog_indexes import check_local_index, without_catalog_index
+from .index_detachment import around_indexes
+from .shard_changes import change_shards
+
+_DROPPED = (
+    "Indexes that use {} were dropped because they cannot be built with its new definition. Correct the definition or "
+    "the rows, then recreate the indexes."
+)
+
+
+@contextmanager
+def indexes_renewed(
+    gateway: Gateway, connections: SessionConnections, definition: Definition
+) -> Iterator[None]:
+    """Rebuild the affected indexes around a block that creates or replaces `definition`.
+
+    An index that cannot be rebuilt is dropped, and errors.Error is raised. The caller holds the write lock.
+    """
+    tables = tables_naming(gateway, definition)
+    bare, legacy = ([one for one in tables if one.has_bare_shards == is_bare] for is_bare in (True, False))
+    with _verified(gateway, bare, definition), _rebuilt(gateway, connections, legacy, definition):
+        yield
+
+
+@contextmanager
+def _rebuilt(
+    gateway: Gateway, connections: SessionConnections, tables: Sequence[Table], definition: Definition
+) -> Iterator[None]:
+    """Drop the indexes of legacy tables before the block, and create them again after it."""
+    dropping: dict[int, list[ComposedSql]] = {}
+    making: dict[int, list[ComposedSql]] = {}
+    for table in tables:
+        for number, home in enumerate(table.placements):
+            before, after = around_indexes(gateway, table, number)
+            dropping.setdefault(home, []).extend(before)
+            making.setdefault(home, []).extend(after)
+    if not dropping:
+        yield
+        return
+    change_shards(gateway, connections, dropping, lambda _: gateway.catalog.next_version())
+    try:
+        yield
+    finally:
+        try:
+            change_shards(gateway, connections, making, lambda _: gateway.catalog.next_version())
+        except Error as error:
+            error.hint = _DROPPED.format(definition.name)
+            raise
+
+
+@contextmanager
+def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition) -> Iterator[None]:
+    """Drop the unique indexes of the catalog that the block's definition breaks, and raise the reason after it."""
+    catalog, failure = gateway.catalog, None
+    for table in tables:
+        for key in _local_indexes(table):
+            if (error := _violation(gateway, table, key, definition)) is not None:
+                catalog = catalog.with_table(without_catalog_index(catalog.tables[table.key], key.name))
+                failure = error
+    if failure is None:
+        yield
+        return
+    gateway.views.publish(catalog)  # Publish first, so that no crash leaves a key that the rows violate.
+    try:
+        yield
+    except Error as refusal:
+        refusal.hint = _DROPPED.format(definition.name)
+        raise
+    failure.hint = _DROPPED.format(definition.name)
+    raise failure
+
+
+def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Definition) -> Error | None:
+    """Return why a unique index would not hold with a new definition. Raises errors.Error if that is invalid."""
+    gateway.transactions.show()
+    with gateway.internal_connection(about_rows=False) as connection:
+        duck.begin(connection)  # Closing the connection rolls back.
+        duck.execute(connection, definition.sql)
+        try:
+            for shard in range(len(table.placements)):
+                check_local_index(gateway, connection, table, key, shard)
+        except (DataError, IntegrityError, ProgrammingError) as error:
+            return error
+    return None
+
+
+def _local_indexes(table: Table) -> list[UniqueKey]:
+    return [key for key in table.local_keys if key.kind is KeyKind.INDEX]
+
+
+def tables_naming(gateway: Gateway, definition: Definition) -> list[Table]:
+    """Return the tables whose indexes may use a macro or type, also through generated columns."""
+    if definition.kind not in ("MACRO", "TYPE") or definition in gateway.catalog.definitions:
+        return []
+    names = {definition.name.lower()}
+    others = [(known.name.lower(), identifiers(known.sql)) for known in gateway.catalog.definitions]
+    while more := {name for name, used in others if used & names} - names:
+        names |= more  # One macro may call another.
+    with gateway.internal_connection() as connection:
+        texts = texts_of_indexed(connection)
+        keyed = [table for table in gateway.catalog.ready_tables() if _local_indexes(table)]
+        for key, text in texts_of(connection, keyed).items():
+            indexes = _local_indexes(gateway.catalog.tables[key])
+            texts.append((*key, " ".join([text or "", *(part for one in indexes for part in one.parts)])))
+    found = {(schema.lower(), table.lower()) for schema, table, text in texts if identifiers(text) & names}
+    return [table for table in gateway.catalog.ready_tables() if table.key in found]

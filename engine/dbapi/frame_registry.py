@@ -1,0 +1,247 @@
+"""This module exposes the caller's frames to its session as temporary tables, per statement or by registration.
+
+An embedded DuckDB reads a frame in place, through a view. Frames for a server are copied, and so are streams, which a
+statement may need to read twice. Either way the engine sees an ordinary temporary object: the WAL and replicas get
+rows, and only the privilege to create temporary tables is needed.
+
+A table or view takes precedence over a variable, and a registered frame over both. `variables.py` finds the variables,
+and `Runner.inline` handles relations.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from typing import Any
+
+from ..errors import NotSupportedError, ProgrammingError
+from ..gateway.connections.transport import decoding_list, encoding_list
+from ..gateway.results.result import columns_of
+from ..gateway.results.row_source import ARROW_BATCH_ROWS
+from ..parser.classify import StatementKind
+from ..parser.names import folded
+from ..parser.statement import Statement
+from ..parser.target import name_of_target
+from ..session import Session
+from ..storage import duck
+from ..storage.conversion import converter
+from ..storage.rows import INPUT_ROWS
+from ..types import Column, quote_identifier
+from . import variables
+from .registered import Registered, Relations
+from .sessions import AnySession
+
+Frames = Mapping[str, Any]
+"""This type maps the names in a statement to frames and relations."""
+
+NO_ROWS = " WITH NO DATA"
+_DESCRIBES = re.compile(r"(?i)\s*describe\b")
+_NAMED = """
+SELECT 1 FROM information_schema.tables WHERE lower(table_name) = lower(?)
+AND (table_catalog = 'temp' OR (table_catalog = current_database() AND table_schema = current_schema()))
+"""
+_AS_TEXTS = re.compile(
+    r"""("(?:[^"]|"")*"|'(?:[^']|'')*')|\b(?:BIT|BIGNUM|TIME WITH TIME ZONE|VARIANT|GEOMETRY)(?=[\[,)]|$)"""
+)
+"""This pattern matches the types that a server does not accept as Arrow."""
+
+
+class FrameRegistry:
+    """A `FrameRegistry` tracks the frames and relations that are exposed to one session."""
+
+    def __init__(self, session: AnySession) -> None:
+        self._session = session
+        self.lent: dict[str, bool] = {}
+        """This maps the name of each frame exposed to the last statement to whether it was copied."""
+        self._registered: dict[str, bool] = {}
+        """This maps the folded name of each registered frame to whether it was copied."""
+        self.relations: Relations = {}
+        """Registered relations are not tables. They are inlined into the statements that name them."""
+        self._view_frames: dict[str, Frames] = {}
+        """This maps the folded name of a temporary view to the frames that it was defined over."""
+
+    def capture(self, sql: str) -> dict[str, Any]:
+        """Return the frames and relations that the names in a statement refer to. Raises errors.Error."""
+        found = variables.named_in(sql)
+        if not (found or self.relations or self._view_frames):
+            return found
+        names = variables.sources(sql)
+        for name in names:
+            view_frames = self._view_frames.get(folded(name), {})
+            found = {**view_frames, **variables.caller_variables(view_frames), **found}
+        if found:
+            self.take_back()
+            free = self._session.undefined(list(found))
+            found = {name: found[name] for name in free if folded(name) not in self.relations}
+            _check_differ(found)
+        return found | {
+            name: self.relations[folded(name)].relation for name in names if folded(name) in self.relations
+        }
+
+    def lend(self, sql: str, frames: Frames) -> str:
+        """Expose frames to the session for one statement, and return the SQL to run. Raises errors.Error."""
+        statement = Statement(sql)
+        _reject_stored_sql(statement, frames)
+        _check_differ(frames)
+        made = folded((name_of_target(sql) or ("",))[-1]) if statement.is_temporary else None
+        has_rows = _DESCRIBES.match(sql) is None and not sql.endswith(NO_ROWS)
+        for name, frame in frames.items():
+            place = name
+            if folded(name) == made:
+                place = f"{name} of the caller"
+                sql = _reading_as(statement, name, place)
+            self.lent[place] = self._is_copied(frame)
+            self._place(place, frame, has_rows=has_rows)
+        if made is not None and statement.object_kind == "VIEW":
+            self._view_frames[made] = frames
+        return sql
+
+    def take_back(self) -> None:
+        """Remove the last statement's frames, unless a failed transaction must end first."""
+        while self.lent and self._session.transaction_state != "failed":
+            name, is_copy = next(iter(self.lent.items()))
+            self._remove(name, is_copy=is_copy)
+            del self.lent[name]
+
+    def register(self, name: str, frame: object) -> None:
+        """Register a frame or relation under a name. Raises errors.Error."""
+        if not (variables.is_relation(frame) or variables.is_frame(frame)):
+            raise no_frame(frame)
+        self.unregister(name)
+        if variables.is_relation(frame):
+            self.relations[folded(name)] = Registered(frame, is_view=False)
+        else:
+            self._place(name, frame)
+            self._registered[folded(name)] = self._is_copied(frame)
+
+    def create_view(self, name: str, relation: object, *, replace: bool) -> None:
+        """Register a relation as a view, refusing to shadow a database object. Raises errors.Error."""
+        self.take_back()
+        is_registered = folded(name) in self.relations or folded(name) in self._registered
+        is_taken = not replace if is_registered else bool(self._session.execute(_NAMED, [name]).fetchall())
+        if is_taken:
+            raise ProgrammingError(
+                f'a table or view "{name}" already exists',
+                sqlstate="42P07",
+                hint="Drop it first. A view over a DataFrame is local to its connection and can only replace "
+                "another such view.",
+            )
+        self.unregister(name)
+        self.relations[folded(name)] = Registered(relation, is_view=True)
+
+    def unregister(self, name: str) -> None:
+        """Remove the registration of a name, if any. Raises errors.Error."""
+        self.take_back()
+        self.relations.pop(folded(name), None)
+        if folded(name) in self._registered:
+            self._remove(name, is_copy=self._registered[folded(name)])
+            del self._registered[folded(name)]
+
+    def _is_copied(self, frame: object) -> bool:
+        return not (isinstance(self._session, Session) and variables.can_be_read_again(frame))
+
+    def _place(self, name: str, frame: object, *, has_rows: bool = True) -> None:
+        if isinstance(self._session, Session) and not self._is_copied(frame):
+            self._session.borrow(name, frame)
+        else:
+            _copy(self._session, name, frame, has_rows=has_rows)
+
+    def _remove(self, name: str, *, is_copy: bool) -> None:
+        if isinstance(self._session, Session) and not is_copy:
+            self._session.give_back(name)
+        else:
+            self._session.execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}")
+            # Discard the notice that arises if a ROLLBACK already removed the table.
+            self._session.take_notices()
+
+
+def no_frame(value: object) -> ProgrammingError:
+    """Return the error for a value that cannot be read as a table."""
+    return ProgrammingError(
+        f"cannot read an object of type {type(value).__name__} as a table",
+        sqlstate="22023",
+        hint="Pass a pandas or Polars DataFrame, an Arrow object, NumPy arrays or a relation.",
+    )
+
+
+def _check_differ(frames: Frames) -> None:
+    names = list(map(folded, frames))
+    if alike := [name for name in frames if names.count(folded(name)) > 1]:
+        raise ProgrammingError(
+            f"variable names are ambiguous because SQL is case-insensitive: {', '.join(alike)}",
+            sqlstate="42710",
+            hint="Use register() to give one of them a different name.",
+        )
+
+
+def _reject_stored_sql(statement: Statement, frames: Frames) -> None:
+    """Reject a statement whose SQL is stored and run later, when the variable may not exist."""
+    is_definition = statement.kind is StatementKind.CREATE_DEFINITION
+    if is_definition and statement.is_temporary and statement.object_kind == "VIEW":
+        made = folded((statement.target or ("",))[-1])
+        if made not in map(folded, frames):
+            return
+    if is_definition or (statement.kind is StatementKind.PREPARED and statement.verb == "PREPARE"):
+        name = next(iter(frames))
+        raise NotSupportedError(
+            f'cannot use Python variable "{name}" in a permanent definition',
+            hint=f"Copy its rows with CREATE TABLE … AS FROM {name}, or use CREATE TEMP VIEW with a different "
+            "name.",
+        )
+
+
+def _reading_as(statement: Statement, name: str, place: str) -> str:
+    """Rewrite a CREATE TEMP TABLE that is named like its source frame, so that it reads the frame from `place`."""
+    text, parts = statement.text, statement.create_table
+    query = parts.query or ""
+    named = f"WITH {quote_identifier(name)} AS (FROM {quote_identifier(place)}) FROM ({query}\n)"
+    return f"{text[: parts.query_start]}{named}{text[parts.query_start + len(query) :]}"
+
+
+def _copy(session: AnySession, name: str, frame: Any, *, has_rows: bool) -> None:
+    """Copy a frame into a temporary table in bounded memory, with the types that DuckDB infers."""
+    import pyarrow as pa
+
+    if not variables.can_be_read_again(frame):
+        session.set_aside()  # The stream may be a result of this same session.
+        frame = _opened(frame, has_rows=has_rows)
+    with converter() as connection:
+        # Sending a string view would also send the bytes of all other strings in its buffer.
+        duck.execute(connection, "SET SESSION produce_arrow_string_view = false")
+        duck.register(connection, "frame", frame)
+        columns = columns_of(duck.relation(connection, "FROM frame", None))
+        sent = [
+            Column(one.name, _AS_TEXTS.sub(lambda part: part[1] or "VARCHAR", one.type)) for one in columns
+        ]
+        query = f"SELECT {encoding_list(sent)} FROM (SELECT {_cast(columns, sent)} FROM frame)"
+        query += "" if has_rows else " LIMIT 0"
+        source = f"SELECT {decoding_list(sent, {})} FROM {quote_identifier(INPUT_ROWS)}"
+        made = f"CREATE TEMP TABLE {quote_identifier(name)} AS SELECT {_cast(sent, columns)} FROM ({source})"
+        relation = duck.relation(connection, query, None)
+        with closing(duck.open_export(connection, relation, ARROW_BATCH_ROWS, is_exact=True)) as reader:
+            batches = iter(lambda: duck.guarded(lambda: next(reader, None)), None)
+            session.execute(made, None, pa.RecordBatchReader.from_batches(reader.schema, batches))
+
+
+def _opened(stream: Any, *, has_rows: bool) -> Any:
+    """Wrap a stream or scanner so that reading its schema loses no rows. Without `has_rows`, leave it unread."""
+    import pyarrow as pa
+
+    if not hasattr(stream, "__arrow_c_stream__"):
+        return stream if has_rows else stream.projected_schema.empty_table()
+    try:
+        is_open = isinstance(stream, pa.RecordBatchReader)
+        reader = stream if is_open else pa.RecordBatchReader.from_stream(stream)
+    except pa.ArrowInvalid:
+        return stream  # The stream is a single column, which DuckDB knows how to name.
+    return reader if has_rows else reader.schema.empty_table()
+
+
+def _cast(columns: Sequence[Column], wanted: Sequence[Column]) -> str:
+    """Return a select list that casts `columns` to the types of `wanted`."""
+    return ", ".join(
+        name if one.type == other.type else f"CAST({name} AS {other.type}) AS {name}"
+        for one, other in zip(columns, wanted, strict=True)
+        for name in [quote_identifier(one.name)]
+    )

@@ -1,0 +1,238 @@
+"""This module generates the serial values or random UUID keys of an INSERT … VALUES in advance, and inlines them.
+
+The keys are then known in time to route the rows, and to lock them instead of the whole table.
+`gateway/sequence_blocks.py` ensures that no sequence value is issued twice.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
+from uuid import uuid4
+
+from ...errors import Error
+from ...gateway.columns import Insertable, TableColumns, described_columns
+from ...lazy import dataclass
+from ...parser.classify import StatementKind
+from ...parser.insert import InsertParts
+from ...parser.lexer import Kind
+from ...parser.reader import Reader
+from ...parser.sequences import may_advance_sequence, sequence_names
+from ...parser.statement import Statement
+from ...storage import duck
+from ...types import quote_identifier, quote_string
+from .. import last_value
+from ..context import Context
+
+Drawn = tuple[str, str]
+"""This type pairs a value-generating expression with the type of its target column."""
+Ask = Callable[[str], Sequence[str | None]]
+"""This callback runs a query and returns its single column."""
+
+RANDOM_UUIDS = frozenset({"gen_random_uuid", "uuid", "uuidv4"})
+"""These functions return a UUID of version 4."""
+_MOST_ROWS = 256
+LONGEST_TEXT = 1 << 16
+
+
+@dataclass(frozen=True, slots=True)
+class ValuesList:
+    """A `ValuesList` is a parsed VALUES list, in which each value is SQL text or an expression to evaluate in advance.
+
+    `names` lists its columns, and is None for all.
+    """
+
+    names: Sequence[str] | None
+    rows: Sequence[Sequence[str | Drawn]]
+
+    @property
+    def counts(self) -> Counter[Drawn]:
+        """Return how many values each generating expression must produce."""
+        return Counter(item for row in self.rows for item in row if not isinstance(item, str))
+
+    def written(self, parts: InsertParts, text: str, ask: Ask) -> str:
+        """Generate the values, and return the statement with them as literals. Raises errors.Error."""
+        literals = {drawn: _literals(drawn, count, ask) for drawn, count in self.counts.items()}
+        return self.with_literals(parts, text, literals) if literals else text
+
+    def with_literals(self, parts: InsertParts, text: str, literals: Mapping[Drawn, Iterator[str]]) -> str:
+        """Return the statement with `literals` in place of its generating expressions."""
+        values = (
+            ", ".join(item if isinstance(item, str) else next(literals[item]) for item in row)
+            for row in self.rows
+        )
+        body = f"VALUES ({'), ('.join(values)})"
+        if self.names is not None:
+            body = f"({', '.join(map(quote_identifier, self.names))}) {body}"
+        return f"{text[: parts.body_start]} {body}{text[parts.body_start + len(parts.body) :]}"
+
+
+def listed(
+    described: TableColumns, parts: InsertParts, random: Sequence[Insertable] = ()
+) -> ValuesList | None:
+    """Parse an INSERT's VALUES rows and add the omitted serial columns. Return None if they cannot be parsed.
+
+    `random` lists further columns whose defaults are generated in advance.
+    """
+    reader = Reader(parts.body)
+    at = reader.find(0, "VALUES") or 0
+    is_default = reader.word(at - 1) == "DEFAULT"
+    named = () if is_default else parts.columns
+    omitted = left_to_sequences(described, named)
+    known = {one.column.name.lower(): one for one in described.insertable}
+    columns = described.insertable if named is None else [known.get(name.lower()) for name in named]
+    omitted += [one for one in random if one not in columns]
+    spans = [[]] if is_default else _listed_rows(reader, at + 1)
+    if spans is None or parts.by_name or any(len(row) != len(columns) for row in spans):
+        return None
+    rows = [
+        [
+            *(
+                _item(reader, span, column, column in random)
+                for span, column in zip(row, columns, strict=True)
+            ),
+            *map(_default, omitted),
+        ]
+        for row in spans
+    ]
+    return ValuesList(None if named is None else [*named, *(one.column.name for one in omitted)], rows)
+
+
+@contextmanager
+def with_generated_keys(
+    context: Context, statement: Statement, *, reserves: bool = False
+) -> Iterator[Statement]:
+    """Yield a write, with its generated keys inlined if it inserts a few rows and generates nothing else.
+
+    `reserves` makes serial values durable immediately, which the commit of a write set does not. Raises errors.Error.
+    """
+    text, written = statement.text, None
+    parts = statement.insert if statement.kind is StatementKind.INSERT and len(text) <= LONGEST_TEXT else None
+    if parts is not None:
+        if context.gateway.catalog.sequences and (found := serial_key_rows(context, parts)):
+            written = found.written(parts, text, partial(_draw_reserved if reserves else _draw, context))
+        else:
+            written = _with_random_keys(context, parts, text)
+    if parts is None or written is None:
+        yield statement
+        return
+    try:
+        yield statement.with_text(written)
+    except Error as error:
+        if error.position is not None and error.position > parts.body_start:
+            position = error.position - len(written) + len(text)
+            error.position = position if position > parts.body_start + len(parts.body) else None
+        raise
+
+
+def _draw(context: Context, query: str) -> list[str | None]:
+    if context.connections.transactions.is_remote:
+        # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
+        return [one for (one,) in context.run_for(None, query).fetchall()]
+    values = [one for (one,) in duck.rows(context.connections.gateway, query)]
+    last_value.record(context, values)
+    return values
+
+
+def _draw_reserved(context: Context, query: str) -> list[str | None]:
+    values, sequences = _draw(context, query), context.gateway.sequences
+    numbers = [int(one) for one in values if one and one.isdecimal()]
+    # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
+    if len(numbers) < len(values) or not all(
+        sequences.has_reserved(name[-1], numbers) for name in sequence_names(query)
+    ):
+        sequences.settle()
+    return values
+
+
+def _with_random_keys(context: Context, parts: InsertParts, text: str) -> str | None:
+    """Return the statement with literals for a shard key that defaults to a random UUID, or None if it needs none."""
+    gateway = context.gateway
+    table = gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
+    keys = {one.name for one in table.strategy.key if one.type == "UUID"} if table else ()
+    if table is None or not keys or context.has_own_state or any(map(gateway.has_macro, RANDOM_UUIDS)):
+        return None
+    described = described_columns(gateway, table)
+    random = [
+        one
+        for one in described.insertable
+        if one.column.name in keys and (one.default or "").removesuffix("()") in RANDOM_UUIDS
+    ]
+    found = listed(described, parts, random) if random else None
+    if found is None or len(found.rows) > _MOST_ROWS or found.counts.keys() != {*map(_default, random)}:
+        return None
+    literals = (f"'{uuid4()}'" for _ in range(found.counts.total()))
+    return found.with_literals(parts, text, dict.fromkeys(found.counts, literals))
+
+
+def serial_key_rows(context: Context, parts: InsertParts) -> ValuesList | None:
+    """Return the rows if each calls `nextval` once, usually for its shard key, and the timing is irrelevant.
+
+    Otherwise return None.
+    """
+    table = context.gateway.find_placed(parts.name) if parts.is_values and not parts.prefix else None
+    if table is None or "currval" in f"{parts.body} {parts.tail}".lower():
+        return None
+    described = described_columns(context.gateway, table)
+    found = listed(described, parts)
+    if found is None or len(found.rows) > _MOST_ROWS or list(found.counts.values()) != [len(found.rows)]:
+        return None
+    ((expression, _),) = found.counts
+    is_one_call = len(Reader(expression).lexemes) == len(("nextval", "(", "name", ")")) and sequence_names(
+        expression
+    )
+    return found if is_one_call else None
+
+
+def left_to_sequences(described: TableColumns, named: Sequence[str] | None) -> list[Insertable]:
+    """Return the columns not in `named` whose defaults use a sequence. None for `named` means all columns."""
+    if named is None:
+        return []
+    folded = {name.lower() for name in named}
+    return [one for one in described.insertable if _draws(one) and one.column.name.lower() not in folded]
+
+
+def _draws(column: Insertable) -> bool:
+    return column.default is not None and may_advance_sequence(column.default)
+
+
+def _listed_rows(reader: Reader, start: int) -> list[list[tuple[int, int]]] | None:
+    """Return the spans of each row's values, or None if the list has anything but rows."""
+    spans = reader.listed(start, reader.end)
+    if any(reader.symbol(first) != "(" or reader.closing(first) != last - 1 for first, last in spans):
+        return None
+    return [reader.listed(first + 1, last - 1) for first, last in spans]
+
+
+def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_random: bool) -> str | Drawn:
+    """Return a value's SQL text, or the expression and type from which to generate it."""
+    piece = reader.piece(*span)
+    written = "" if piece is None else piece.text
+    if column is None:
+        return written
+    if written.upper() == "DEFAULT":
+        return _default(column) if is_random or _draws(column) else written
+    has_parameters = any(lexeme.kind is Kind.PARAMETER for lexeme in reader.lexemes[slice(*span)])
+    is_call = any(
+        lexeme.kind is Kind.WORD and may_advance_sequence(lexeme.text)
+        for lexeme in reader.lexemes[slice(*span)]
+    )
+    return (written, column.column.type) if is_call and not has_parameters else written
+
+
+def _default(column: Insertable) -> Drawn:
+    return column.default or "NULL", column.column.type
+
+
+def _literals(drawn: Drawn, count: int, ask: Ask) -> Iterator[str]:
+    """Evaluate an expression `count` times and return the values as literals. Raises errors.Error."""
+    expression, kind = drawn
+    texts = ask(f"SELECT CAST(CAST(({expression}) AS {kind}) AS VARCHAR) FROM range({count})")
+    # A row can be routed directly by a bare number.
+    is_number = kind.endswith(("INT", "INTEGER"))
+    return iter(
+        "NULL" if text is None else text if is_number else f"CAST({quote_string(text)} AS {kind})"
+        for text in texts
+    )

@@ -1,0 +1,47 @@
+"""This module maps a parent's old key values to new ones, and finds its deleted keys, for one statement.
+
+Comparing before and after is not enough, since two rows may have swapped keys. Such a statement is therefore computed
+at the gateway, where `computed_rows.py` stages each row with its old and new values. `actions.py` acts on the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from ....gateway.constraints.enforced_keys import BoundForeignKey, Value
+from ....parser.dml import Action
+from ....storage import duck
+from ..identity import old_name
+from ..staged_change import STEP, Step, value_name
+
+
+class KeyUpdates:
+    """`KeyUpdates` holds one statement's updated and deleted keys, for the referencing foreign keys in `links`."""
+
+    def __init__(self, links: Sequence[BoundForeignKey]) -> None:
+        self.links = links
+        self.deleted: dict[BoundForeignKey, set[Value]] = {link: set() for link in links}
+        self.renewed: dict[BoundForeignKey, dict[Value, tuple[str | None, ...] | None]] = {
+            link: {} for link in links
+        }
+
+    def note(self, connection: duck.Connection, steps: Sequence[Step], stage: str) -> None:
+        """Read the updated and deleted keys from the staged rows. Raises errors.Error."""
+        for link in self.links:
+            key, count = link.parent, len(link.parent.columns)
+            olds = [key.text_of(at, old_name(name)) for at, name in enumerate(key.columns)]
+            known = " AND ".join(f"{old_name(name)} IS NOT NULL" for name in key.columns)
+            for step in steps:
+                rows = f"FROM {stage} WHERE {STEP} = {step.number} AND {known}"
+                if step.action is Action.DELETE:
+                    self.deleted[link].update(duck.rows(connection, f"SELECT {', '.join(olds)} {rows}"))
+                elif step.action is Action.UPDATE:
+                    news = [
+                        key.text_of(at, value_name(step.number, name)) if name in step.columns else olds[at]
+                        for at, name in enumerate(key.columns)
+                    ]
+                    changes = " OR ".join(
+                        f"{old} IS DISTINCT FROM {new}" for old, new in zip(olds, news, strict=True)
+                    )
+                    found = duck.rows(connection, f"SELECT {', '.join(olds + news)} {rows} AND ({changes})")
+                    self.renewed[link].update((row[:count], row[count:]) for row in found)

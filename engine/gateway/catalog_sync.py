@@ -1,0 +1,107 @@
+"""This module synchronizes the gateway's objects with a catalog that was replaced as a whole.
+
+After `sync_with_catalog`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of
+the current catalog. The contents of shards and the positions of sequences are out of scope.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import suppress
+
+from ..catalog.model import Catalog, Definition, Table
+from ..errors import Error
+from ..storage import duck
+from ..types import quote_identifier
+from .gateway import Gateway
+from .home import HOME
+from .names import REPLACEMENT
+
+
+def sync_with_catalog(gateway: Gateway, before: Catalog) -> None:
+    """Update the gateway's objects from the catalog `before` to the current one. Raises errors.Error."""
+    drop_removed_objects(gateway, before, gateway.catalog)
+    _show(gateway, before, gateway.catalog)
+    after = gateway.catalog.grouped
+    gateway.views.create_stubs(one for key, one in after.items() if before.grouped.get(key) != one)
+
+
+def drop_removed_objects(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+    """Drop the objects that were removed or replaced. Their dependents may disappear with them."""
+    kept = set(after.definitions)
+    for definition in reversed([each for each in before.definitions if each not in kept]):
+        gateway.views.forget_waiting(definition.key)
+        if definition.kind != "SCHEMA":
+            _drop(gateway, definition)
+    ready = {table.key for table in after.ready_tables()}
+    for table in before.ready_tables():
+        # A table that is being replaced keeps its view if that will find all rows of the renamed replacement.
+        other = after.table(table.schema, table.name + REPLACEMENT)
+        if table.key not in ready and (other is None or other.homes != table.homes):
+            gateway.views.hide(table)
+    for key, one in before.grouped.items():
+        if key not in after.grouped:
+            gateway.views.drop_stub(one)
+    sequences = {each.key: each.sql for each in after.sequences}
+    for sequence in before.sequences:
+        if sequences.get(sequence.key) != sequence.sql:
+            gateway.sequences.hide(sequence)
+    schemas = _schemas(after)
+    for schema in _schemas(before) - schemas:
+        with suppress(Error):
+            duck.execute(gateway.instance, f"DROP SCHEMA IF EXISTS {HOME}.{quote_identifier(schema)} CASCADE")
+
+
+def _show(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+    """Create the new objects in dependency order."""
+    make_schemas(gateway, after)
+    known = set(before.definitions)
+    new = [each for each in after.definitions if each not in known]
+    gateway.views.await_definitions(each for each in new if each.kind == "TYPE")
+    sequences = {each.key: each.sql for each in before.sequences}
+    for sequence in after.sequences:
+        if sequences.get(sequence.key) != sequence.sql:
+            gateway.sequences.make(sequence)
+    shown = set(_versions(before.ready_tables()))
+    gateway.views.show(
+        *(table for table in tables_with_views(after) if (table.key, table.version) not in shown)
+    )
+    gateway.views.await_definitions(each for each in new if each.kind not in ("TYPE", "SCHEMA"))
+    _show_comments(gateway, before, after)
+
+
+def tables_with_views(catalog: Catalog) -> list[Table]:
+    """Return the tables that get views. A replacement gets none, since the shards may already have renamed it."""
+    return [table for table in catalog.ready_tables() if not table.name.endswith(REPLACEMENT)]
+
+
+def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+    said, kept = set(before.comments), {comment.key for comment in after.comments}
+    texts = [comment.undoing_sql for comment in before.comments if comment.key not in kept]
+    texts += [comment.sql for comment in after.comments if comment not in said]
+    for text in texts:
+        with suppress(Error):  # The object may be gone, or still waiting to be created with its comment.
+            duck.execute(gateway.instance, text)
+
+
+def _versions(tables: Iterable[Table]) -> Iterable[tuple[tuple[str, str], int]]:
+    return ((table.key, table.version) for table in tables)
+
+
+def _schemas(catalog: Catalog) -> set[str]:
+    """Return the names of a catalog's schemas, in their original spelling."""
+    named = {definition.name for definition in catalog.definitions if definition.kind == "SCHEMA"} | {"main"}
+    folded = {name.lower() for name in named}
+    return named | {table.schema.lower() for table in catalog.ready_tables()} - folded
+
+
+def make_schemas(gateway: Gateway, catalog: Catalog) -> None:
+    """Create the missing schemas of a catalog. Raises errors.Error."""
+    for schema in _schemas(catalog):
+        duck.execute(gateway.instance, f"CREATE SCHEMA IF NOT EXISTS {HOME}.{quote_identifier(schema)}")
+
+
+def _drop(gateway: Gateway, definition: Definition) -> None:
+    name = f"{HOME}.{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"
+    with suppress(Error):
+        duck.execute(gateway.instance, f"DROP {definition.kind} IF EXISTS {name}")

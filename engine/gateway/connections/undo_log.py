@@ -1,0 +1,123 @@
+"""This module keeps an undo log for a transaction's changes to temporary objects and attached databases.
+
+DuckDB commits these changes immediately, because an open DuckDB transaction would hide other sessions' commits. Objects
+are identified by their OIDs, since names can be swapped or reused.
+
+Undoing drops the tables, views and sequences that were created, and restores the rows of temporary tables. `executor/`
+notifies the user that all other changes remain.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+
+from ... import interruption
+from ...errors import Error
+from ...lazy import dataclass
+from ...storage import duck
+from ...types import quote_identifier
+from ..shards.definitions import defaults_and_generated
+
+KINDS = ("TABLE", "VIEW", "SEQUENCE")
+INTERNAL_PREFIXES = ("duckraft_", "__duckraft_")
+"""These prefixes mark the internal tables that a statement creates and drops itself."""
+
+_NAMED = "system.main.lower(name) = system.main.lower(?)"
+
+
+@dataclass(frozen=True, slots=True)
+class _Change:
+    """This is an undo record. `copy` names the table with the previous rows, or is empty for a created object."""
+
+    kind: str
+    oid: int
+    copy: str = ""
+
+
+class UndoLog:
+    """This is the undo log of a session's open transaction. Each method takes the session's gateway connection."""
+
+    def __init__(self) -> None:
+        self._changes: list[_Change] = []
+        self._kept: set[str] = set()
+        """These temporary tables, by folded name, need no copy before the next savepoint."""
+        self.has_attached_writes = False
+        """This is true if the transaction has written rows in an attached database."""
+
+    def mark(self) -> int:
+        """Return a position to which `undo` can roll back."""
+        self._kept.clear()
+        return len(self._changes)
+
+    @contextmanager
+    def defining(self, connection: duck.Connection, kind: str, name: str) -> Iterator[None]:
+        """Record the objects that the block's DDL creates. One that replaces an existing object is not undone."""
+        self._kept.clear()
+        before = {found[:2] for found in _listed(connection, kind, _NAMED, name)} if kind in KINDS else None
+        yield
+        for *place, _, oid in () if before is None else _listed(connection, kind, _NAMED, name):
+            if tuple(place) not in (before or ()):
+                self._changes.append(_Change(kind, oid))
+                self._kept.update([name.lower()] if place[0] == "temp" else [])
+
+    def keep_rows(self, connection: duck.Connection, name: str) -> None:
+        """Save the rows of a temporary table that is about to be written. Raises errors.Error."""
+        if name.lower() in self._kept or name.startswith(INTERNAL_PREFIXES):
+            return
+        for *place, oid in _listed(connection, "TABLE", f"temporary AND {_NAMED}", name):
+            table, copy = _full(place), f"temp.__duckraft_before_{len(self._changes)}"
+            defaults, generated = defaults_and_generated(connection, table)
+            names = ", ".join(quote_identifier(column) for column in defaults if column not in generated)
+            duck.execute(connection, f"CREATE OR REPLACE TEMP TABLE {copy} AS SELECT {names} FROM {table}")
+            self._changes.append(_Change("TABLE", oid, copy))
+        self._kept.add(name.lower())
+
+    def undo(self, connection: duck.Connection, mark: int = 0) -> None:
+        """Undo the changes since a mark, and skip those that cannot be undone."""
+        for change in reversed(self._changes[mark:]):
+            with suppress(Error), interruption.uninterruptible():
+                for *place, _ in _listed(connection, change.kind, "oid = ?", change.oid):
+                    _undo(connection, change, _full(place))
+        self.forget(connection, mark)
+
+    @property
+    def is_empty(self) -> bool:
+        """Return whether the log has no records."""
+        return not self._changes
+
+    def forget(self, connection: duck.Connection, mark: int = 0) -> None:
+        """Discard the records since a mark, without undoing them."""
+        while len(self._changes) > mark:
+            if copy := self._changes.pop().copy:
+                with suppress(Error):
+                    duck.clean_up(connection, f"DROP TABLE IF EXISTS {copy}")
+        self._kept.clear()
+
+
+def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
+    if not change.copy:
+        duck.execute(connection, f"DROP {change.kind} {name}")
+        return
+    duck.begin(connection)
+    try:
+        duck.execute(connection, f"DELETE FROM {name}; INSERT INTO {name} BY NAME FROM {change.copy}")
+    except Error:
+        duck.clean_up(connection, "ROLLBACK")
+        raise
+    duck.execute(connection, "COMMIT")
+
+
+def _full(place: list[str]) -> str:
+    return ".".join(map(quote_identifier, place))
+
+
+def _listed(
+    connection: duck.Connection, kind: str, condition: str, value: object
+) -> list[tuple[str, str, str, int]]:
+    """Return (database, schema, name, OID) for the objects of a kind that satisfy a condition."""
+    one = kind.lower()
+    columns = f"database_name, schema_name, {one}_name AS name, {one}_oid AS oid"
+    return duck.rows(
+        connection, f"SELECT {columns} FROM system.main.duckdb_{one}s() WHERE {condition}", [value]
+    )

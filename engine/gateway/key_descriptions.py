@@ -1,0 +1,183 @@
+"""Describes the keys and indexes of the catalog for the lists in `user_catalog.py`, and for dumps.
+
+The description is JSON in the comment of the table's view at the gateway, which nothing else reads. So it appears and
+disappears with the view, on every node.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator
+from functools import partial
+
+from ..catalog.declarations import TableIndex
+from ..catalog.model import ForeignKey, KeyKind, Table, UniqueKey
+from ..parser.constraints import columns_at, items_of
+from ..parser.lexer import matching_parenthesis, significant
+from ..storage import duck
+from ..types import quote_identifier
+from .shards.declarations import declared_text, key_text, listed_name, local_constraints, written_name
+from .shards.definitions import default_name
+
+AFTER_ALL = 1 << 30
+"""This position sorts after all constraints that a table's shards have."""
+
+_CONSTRAINT = {
+    "name": "VARCHAR",
+    "kind": "VARCHAR",
+    "place": "BIGINT",
+    "number": "BIGINT",
+    "columns": ["VARCHAR"],
+    "indexes": ["BIGINT"],
+    "parent": "VARCHAR",
+    "parent_columns": ["VARCHAR"],
+    "text": "VARCHAR",
+}
+_INDEX = {
+    "name": "VARCHAR",
+    "number": "BIGINT",
+    "comment": "VARCHAR",
+    "is_unique": "BOOLEAN",
+    "parts": ["VARCHAR"],
+    "text": "VARCHAR",
+}
+_FIELDS = {
+    "text": "VARCHAR",
+    "appended": "VARCHAR",
+    "has_primary_key": "BOOLEAN",
+    "index_count": "BIGINT",
+    "implied_not_null": ["VARCHAR"],
+    "constraints": [_CONSTRAINT],
+    "indexes": [_INDEX],
+    "conditions": "MAP(VARCHAR, VARCHAR)",
+}
+
+
+def field_sql(comment: str, name: str) -> str:
+    """Return SQL for one field of a description, given SQL for the view's comment."""
+    return f"(from_json({comment}, '{json.dumps({name: _FIELDS[name]})}'))['{name}']"
+
+
+def keys_json(connection: duck.Connection, table: Table, text: str | None) -> str:
+    """Return the description of a table. `text` is its shards' CREATE TABLE, if it has local constraints."""
+    written = partial(written_name, connection)
+    constraints = list(_constraints(connection, table))
+    keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
+    appended = [key_text(connection, key) for key in keys]
+    appended += [_plain_text(table, key, written) for key in table.foreign_keys]
+    conditions = {
+        key.name.lower(): key.condition and f" WHERE {key.condition}"
+        for key in table.unique_keys
+        if key.kind is KeyKind.INDEX
+    }
+    indexes = [_index(table, one, conditions.get(one.name.lower()), written) for one in table.indexes]
+    return json.dumps(
+        {
+            "text": text and declared_text(connection, table, text),
+            "appended": "".join(f", {one}" for one in appended),
+            "has_primary_key": bool(table.primary_key),
+            "index_count": len(constraints) + len(indexes),
+            "implied_not_null": [name for key in table.unique_keys for name in key.implied_not_null],
+            "constraints": [one | {"number": number} for number, one in enumerate(constraints, 1)],
+            "indexes": [one | {"number": number} for number, one in enumerate(indexes)],
+            "conditions": conditions,
+        }
+    )
+
+
+def _constraints(connection: duck.Connection, table: Table) -> Iterator[dict[str, object]]:
+    """Yield the keys in their order. The place of each is the number of the shards' constraints that precede it."""
+    numbers = {column.name.lower(): number for number, column in enumerate(table.columns)}
+
+    def described(key: UniqueKey | ForeignKey, kind: str, text: str) -> dict[str, object]:
+        indexes = [numbers[name.lower()] for name in key.columns]
+        named = {"name": key.name, "kind": kind, "columns": key.columns, "indexes": indexes}
+        return {**named, "text": text, "place": 2 * AFTER_ALL, "parent_columns": []}
+
+    place = 0
+    for key, declared in local_constraints(table):
+        place = max(place, declared.checks_before + declared.not_nulls_before)
+        yield described(key, key.kind, key_text(connection, key)) | {
+            "name": listed_name(table, key),
+            "place": place,
+        }
+    for key in table.declared_global_keys:
+        if key.kind is not KeyKind.INDEX:
+            yield described(key, key.kind, key_text(connection, key))
+    for foreign in table.foreign_keys:
+        text = _plain_text(table, foreign, partial(written_name, connection))
+        parent = {"parent": foreign.parent[1], "parent_columns": foreign.parent_columns}
+        yield described(foreign, "FOREIGN KEY", text) | parent
+
+
+def _index(
+    table: Table, index: TableIndex, condition: str | None, written: Callable[[str], str]
+) -> dict[str, object]:
+    """Describe an index. `condition` is its WHERE clause, which may be empty, or None if the index is not unique."""
+    target = ("" if table.key[0] == "main" else f"{written(table.schema)}.") + written(table.name)
+    target += index.definition if index.definition.startswith("(") else f" {index.definition}"
+    listed, is_unique = index.definition[columns_at(index.definition) :], condition is not None
+    lexemes = significant(listed)
+    items = items_of(lexemes[: matching_parenthesis(lexemes, 0)])
+    return {
+        "name": index.name,
+        "comment": index.comment,
+        "is_unique": is_unique,
+        "parts": [listed[item[0].start : item[-1].end] for item in items],
+        "text": f"CREATE {'UNIQUE ' * is_unique}INDEX {written(index.name)} ON {target}{condition or ''};",
+    }
+
+
+def extra_key_statements(table: Table) -> list[str]:
+    """Return the statements that add the unique keys and key names that DuckDB's DDL for a table omits."""
+    name = f"{quote_identifier(table.schema)}.{quote_identifier(table.name)}"
+    found: list[str] = []
+    for key in table.declared_global_keys:
+        own, usual = quote_identifier(key.name), default_name(table.name, key.kind, key.columns)
+        if key.condition:
+            found.append(
+                f"CREATE UNIQUE INDEX {own} ON {name} ({', '.join(key.parts)}) WHERE {key.condition}"
+            )
+        elif key.deferrable:
+            found.append(
+                f"ALTER TABLE {name} ADD CONSTRAINT {own} {key.kind} ({_listed(key.columns)}){_timing(key)}"
+            )
+        elif key.kind is not KeyKind.INDEX and key.name != usual and _is_alone(table, key):
+            found.append(f"ALTER TABLE {name} RENAME CONSTRAINT {quote_identifier(usual)} TO {own}")
+    return found
+
+
+def foreign_key_clause(table: Table | None, key: ForeignKey) -> str:
+    """Return the complete clause of a foreign key. Without `table`, the parent's name is always schema-qualified."""
+    options = "".join(
+        f" ON {event} {action}"
+        for event, action in (("DELETE", key.on_delete), ("UPDATE", key.on_update))
+        if action != "NO ACTION"
+    )
+    return f"CONSTRAINT {quote_identifier(key.name)} {_plain_text(table, key)}{options}{_timing(key)}"
+
+
+def _is_alone(table: Table, key: UniqueKey) -> bool:
+    """Return whether no other key has, or would get, this key's default name."""
+    usual = default_name(table.name, key.kind, key.columns)
+    others = (other for other in table.unique_keys if other != key)
+    return all(
+        usual not in (other.name, default_name(table.name, other.kind, other.columns)) for other in others
+    )
+
+
+def _plain_text(
+    table: Table | None, key: ForeignKey, written: Callable[[str], str] = quote_identifier
+) -> str:
+    """Return a foreign key's clause as DuckDB formats it."""
+    schema, name = map(written, key.parent)
+    parent = name if table is not None and key.parent_key[0] == table.key[0] else f"{schema}.{name}"
+    return f"FOREIGN KEY ({_listed(key.columns, written)}) REFERENCES {parent}({_listed(key.parent_columns, written)})"
+
+
+def _timing(key: ForeignKey | UniqueKey) -> str:
+    return " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
+
+
+def _listed(names: tuple[str, ...], written: Callable[[str], str] = quote_identifier) -> str:
+    return ", ".join(map(written, names))

@@ -1,0 +1,28 @@
+"""This module replaces `now()` and similar calls, which are constant only within a transaction, with literals.
+
+Whenever the rewritten SQL runs, it does what the user's SQL would have done at the time of the rewrite. Error positions
+refer to the user's text.
+"""
+
+from __future__ import annotations
+
+from ...parser.determinism import instants
+from ...parser.edits import Edit
+from ...storage import duck
+from ...types import quote_string
+from ..composed import ComposedSql, composed_of
+
+
+def with_time_literals(connection: duck.Connection, text: str) -> ComposedSql:
+    """Replace such calls with their values in the connection's transaction. Raises errors.Error."""
+    found = instants(text)
+    if not found:
+        return ComposedSql(((text, 0),))
+    calls = sorted({one.sql for one in found})
+    listed = ", ".join(f"CAST({call} AS VARCHAR), system.main.typeof({call})" for call in calls)
+    values = duck.rows(connection, f"SELECT {listed}")[0]
+    literals = {
+        call: f"CAST({quote_string(value)} AS {kind})"
+        for call, value, kind in zip(calls, values[::2], values[1::2], strict=True)
+    }
+    return composed_of(text, (Edit(one.start, one.end, literals[one.sql]) for one in found))

@@ -1,0 +1,87 @@
+"""These pure functions assign a query's shards to cluster nodes, any of which could read all shards.
+
+Each shard goes to exactly one node, and a node with half the capacity gets half the shards.
+`duckraft.proxy.node.replica_reads` finds the available nodes, and `replica_scan_cost.py` decides whether to use remote
+nodes at all.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+
+from ..lazy import dataclass
+from ..settings import Balancer
+
+
+@dataclass(frozen=True, slots=True)
+class Reader:
+    """A `Reader` is a node that can serve scans.
+
+    `host` is its address as other nodes reach it. `threads` is its DuckDB thread count, `running` its number of active
+    statements, and `health` a score from 1 to 100.
+    """
+
+    number: int
+    name: str
+    host: str = ""
+    zone: str = ""
+    threads: int = 1
+    running: int = 0
+    health: int = 100
+
+
+def assign_readers(
+    balancer: Balancer, shards: Sequence[int], readers: Sequence[Reader], turn: int = 0
+) -> dict[int, Reader]:
+    """Assign a reader to each shard.
+
+    `readers` starts with the coordinating node. `turn` increases with each query, for round robin.
+    """
+    return _BALANCERS[balancer](shards, readers, turn)
+
+
+def round_robin(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
+    """Assign shards in rotation, starting at the offset `turn`."""
+    return {shard: readers[(turn + at) % len(readers)] for at, shard in enumerate(shards)}
+
+
+def weighted(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
+    """Assign shards in proportion to each reader's threads."""
+    return _assign_greedily(shards, readers, lambda reader, assigned: (assigned + 1) / reader.threads)
+
+
+def least_connections(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
+    """Assign each shard to the least busy reader."""
+    return _assign_greedily(shards, readers, lambda reader, assigned: reader.running + assigned)
+
+
+def health_score(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -> dict[int, Reader]:
+    """Assign shards in proportion to each reader's health score."""
+    return _assign_greedily(shards, readers, lambda reader, assigned: (assigned + 1) / reader.health)
+
+
+def nearest_zone(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
+    """Assign shards like `weighted`, but only within the coordinating node's zone."""
+    return weighted(shards, [reader for reader in readers if reader.zone == readers[0].zone], turn)
+
+
+def _assign_greedily(
+    shards: Sequence[int], readers: Sequence[Reader], burden: Callable[[Reader, int], float]
+) -> dict[int, Reader]:
+    """Assign each shard to the first reader with the lowest `burden`, given its shard count so far."""
+    assigned = dict.fromkeys(readers, 0)
+    found = {}
+    for shard in shards:
+        found[shard] = min(readers, key=lambda reader: burden(reader, assigned[reader]))
+        assigned[found[shard]] += 1
+    return found
+
+
+_Balance = Callable[[Sequence[int], Sequence[Reader], int], dict[int, Reader]]
+_BALANCERS: Mapping[Balancer, _Balance] = {
+    Balancer.ROUND_ROBIN: round_robin,
+    Balancer.WEIGHTED: weighted,
+    Balancer.LEAST_CONNECTIONS: least_connections,
+    Balancer.HEALTH_SCORE: health_score,
+    Balancer.NEAREST_ZONE: nearest_zone,
+}

@@ -1,0 +1,160 @@
+"""This module builds the SELECT for eager aggregation: the derived table, its join, and the final aggregates.
+
+`eager_aggregation.py` decides whether the rewrite is valid and worthwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import field
+
+from sqlglot import exp
+
+from ...lazy import dataclass
+from ..analysis import Analysis, TableRef
+from ..sqlglot_parser import DIALECT
+from .names import fresh_name, owner
+
+
+@dataclass(frozen=True, slots=True)
+class Sides:
+    """`Sides` splits a join into the `inside` tables, which are aggregated first, and the `outside` tables.
+
+    `within` and `beside` are the conditions on the inside and outside, and `across` the equalities between them. With
+    `is_optional`, the inside is the right side of a LEFT JOIN on `across`; otherwise the join is inner.
+    """
+
+    inside: list[TableRef]
+    outside: list[TableRef]
+    within: list[exp.Expr]
+    across: list[exp.EQ]
+    beside: list[exp.Expr]
+    is_optional: bool
+
+
+def select_of(
+    refs: Sequence[TableRef], expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]
+) -> exp.Select:
+    """Build a SELECT over the inner join of some tables."""
+    first, *others = [ref.node.copy() for ref in refs]
+    select = exp.Select(
+        expressions=[expression.copy() for expression in expressions],
+        from_=exp.From(this=first),
+        joins=[exp.Join(this=other) for other in others],
+    )
+    if conditions:
+        select.set("where", exp.Where(this=exp.and_(*conditions)))
+    return select
+
+
+def merged_select(
+    analysis: Analysis, select: exp.Select, sides: Sides, names: Sequence[str]
+) -> exp.Select | None:
+    """Rewrite a SELECT over the pre-aggregated inside, or return None if it needs a column that is lost.
+
+    `names` are its result column names.
+    """
+    merger = _Merger(analysis, select, sides.inside, fresh_name(analysis.root, "early"))
+    for condition in sides.across:
+        merger.add_keys(condition)
+    projections: list[exp.Expr] = []
+    for item, name in zip(select.expressions, names, strict=True):
+        merged = merger.merged(item)
+        # DuckDB derives an unaliased column's name from its text.
+        renamed = merged != item and not isinstance(item, exp.Alias)
+        projections.append(exp.alias_(merged, name, quoted=True) if renamed else merged)
+    written = select_of(sides.outside, projections, [])
+    written.set("group", merger.merged(select.args["group"]))
+    if (order := select.args.get("order")) is not None:
+        if not (sorting := _sorted_by(order, merger, {name.lower() for name in names})):
+            return None
+        written.set("order", exp.Order(expressions=sorting))
+    for clause in ("limit", "offset"):
+        if (cut := select.args.get(clause)) is not None:
+            written.set(clause, cut.copy())
+    across = exp.and_(*(merger.merged(condition) for condition in sides.across))
+    derived = merger.derived(sides.within)
+    if merger.is_lost:
+        return None
+    if sides.is_optional:
+        written.append("joins", exp.Join(this=derived, side="LEFT", on=across))
+    else:
+        written.append("joins", exp.Join(this=derived))
+        written.set("where", exp.Where(this=exp.and_(*sides.beside, across)))
+    return written
+
+
+def _sorted_by(order: exp.Expr, merger: _Merger, names: set[str]) -> list[exp.Expr]:
+    """Rewrite the ORDER BY items over the pre-aggregated inside, or return none if any is ambiguous."""
+    items: list[exp.Expr] = []
+    for item in order.expressions:
+        by_name = [
+            column
+            for column in item.find_all(exp.Column)
+            if not column.table and column.name.lower() in names
+        ]
+        key = item.this if isinstance(item, exp.Ordered) else None
+        if key is None or key.name.lower() == "all" or item.args.get("with_fill"):
+            return []
+        if by_name and by_name != [key]:
+            return []
+        # An output column name takes precedence over any other column of that name.
+        items.append(item.copy() if by_name else merger.merged(item))
+    return items
+
+
+@dataclass(slots=True)
+class _Merger:
+    """A `_Merger` rewrites expressions to read from the derived table `alias`.
+
+    `keys` (by table and column) and `parts` (aggregates, by SQL) hold each expression with its name in the derived
+    table. `is_lost` means that an expression used a column that the derived table lacks.
+    """
+
+    analysis: Analysis
+    select: exp.Select
+    inside: list[TableRef]
+    alias: str
+    keys: dict[tuple[TableRef, str], tuple[exp.Expr, str]] = field(default_factory=dict)
+    parts: dict[str, tuple[exp.Expr, str]] = field(default_factory=dict)
+    is_lost: bool = False
+
+    def add_keys(self, condition: exp.Expr) -> None:
+        """Add a join condition's inside columns to the grouping keys."""
+        for column in condition.find_all(exp.Column):
+            ref = owner(self.analysis, self.select, column)
+            if ref is not None and ref in self.inside:
+                name = f"{self.alias}_key_{len(self.keys) + 1}"
+                self.keys.setdefault((ref, column.name.lower()), (column, name))
+
+    def merged(self, expression: exp.Expr) -> exp.Expr:
+        """Rewrite an expression over the derived table and the outside tables."""
+        return expression.copy().transform(self._merged_node)
+
+    def _merged_node(self, node: exp.Expr) -> exp.Expr:
+        if isinstance(node, exp.AggFunc):
+            name = f"{self.alias}_part_{len(self.parts) + 1}"
+            _, name = self.parts.setdefault(node.sql(dialect=DIALECT), (node.copy(), name))
+            part = exp.column(name, table=self.alias)
+            if not isinstance(node, exp.Count):
+                return type(node)(this=part)
+            # An unmatched row has no partial count, and a sum of BIGINTs is a HUGEINT.
+            return exp.cast(
+                exp.Coalesce(this=exp.Sum(this=part), expressions=[exp.Literal.number(0)]), "BIGINT"
+            )
+        if isinstance(node, exp.Column):
+            ref = owner(self.analysis, self.select, node)
+            if ref is not None and ref in self.inside:
+                _, name = self.keys.get((ref, node.name.lower()), (node, ""))
+                self.is_lost = self.is_lost or not name
+                return exp.column(name, table=self.alias)
+        return node
+
+    def derived(self, conditions: Sequence[exp.Expr]) -> exp.Subquery:
+        """Build the derived table, which groups the inside tables by their keys."""
+        columns = [*self.keys.values(), *self.parts.values()]
+        inner = select_of(
+            self.inside, [exp.alias_(column.copy(), name) for column, name in columns], conditions
+        )
+        inner.set("group", exp.Group(expressions=[column.copy() for column, _ in self.keys.values()]))
+        return exp.Subquery(this=inner, alias=exp.TableAlias(this=exp.to_identifier(self.alias)))

@@ -1,0 +1,108 @@
+"""This rule pulls a subquery that only joins up into the aggregating query above it.
+
+`SELECT y, sum(v) FROM (SELECT … AS y, … AS v FROM a, b WHERE …) GROUP BY y` is equivalent without the subquery. The
+shards can then aggregate their joins instead of sending every row. The subquery must be the statement's whole FROM
+clause, and may only join, filter and project.
+"""
+
+from __future__ import annotations
+
+from sqlglot import exp
+
+from ..aggregate import is_aggregate
+from ..analysis import Analysis, conjuncts
+from ..binder import Binder
+from ..block import SELECT_PARTS
+from .names import is_plain_source, set_args, sources_of
+
+_WITHIN = frozenset({"expressions", "from_", "joins", "where"})
+_OPAQUE = (exp.Query, exp.Lambda, exp.Comprehension, exp.Star, exp.Window, exp.Columns)
+"""Inside these nodes, a name need not be a subquery column, or a value may depend on several rows."""
+_SIMPLE = (exp.Column, exp.Literal, exp.Paren)
+
+
+def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
+    """Pull up the subquery in place, and return whether anything changed."""
+    select = analysis.root
+    if not isinstance(select, exp.Select) or set_args(select) - SELECT_PARTS or select.args.get("joins"):
+        return False
+    sources = sources_of(select)
+    if len(sources) != 1 or not isinstance(sources[0], exp.Subquery) or not is_plain_source(sources[0]):
+        return False
+    inner, name = sources[0].this, sources[0].alias.lower()
+    if not isinstance(inner, exp.Select) or set_args(inner) - _WITHIN or not inner.args.get("from_"):
+        return False
+    given = _subquery_outputs(inner, binder)
+    columns = binder.describe(analysis.text)
+    if given is None or columns is None or len(columns) != len(select.expressions):
+        return False
+    if not select.args.get("group") and not any(is_aggregate(node, binder) for node in select.walk()):
+        return False
+    parts = [
+        *select.expressions,
+        *(select.args[part] for part in ("where", "group", "having") if select.args.get(part)),
+    ]
+    if not all(_can_inline(part, name, given) for part in parts):
+        return False
+    names = [column.name for column in columns]
+    order = select.args.get("order")
+    if order is not None and not _orders_by_results(order, names):
+        return False
+    for part in parts:
+        _inline_columns(part, given)
+    select.set(
+        "expressions",
+        [
+            exp.alias_(projection.unalias(), called, quoted=True)
+            for projection, called in zip(select.expressions, names, strict=True)
+        ],
+    )
+    conditions = [
+        condition
+        for part in (inner.args.get("where"), select.args.get("where"))
+        if part is not None
+        for condition in conjuncts(part.this)
+    ]
+    select.set("from_", inner.args["from_"])
+    select.set("joins", inner.args.get("joins"))
+    select.set("where", exp.Where(this=exp.and_(*conditions)) if conditions else None)
+    return True
+
+
+def _subquery_outputs(inner: exp.Select, binder: Binder) -> dict[str, exp.Expr] | None:
+    """Return the subquery's outputs by folded name, or None unless all are uniquely named per-row values."""
+    given: dict[str, exp.Expr] = {}
+    for projection in inner.expressions:
+        value, name = projection.unalias(), projection.alias_or_name.lower()
+        if not name or name in given:
+            return None
+        if any(isinstance(node, _OPAQUE) or is_aggregate(node, binder) for node in value.walk()):
+            return None
+        given[name] = value
+    return given
+
+
+def _can_inline(part: exp.Expr, name: str, given: dict[str, exp.Expr]) -> bool:
+    """Return whether every column in `part` is an output of the subquery `name`."""
+    if any(isinstance(node, _OPAQUE) and not isinstance(node.parent, exp.Count) for node in part.walk()):
+        return False
+    return all(
+        column.table.lower() in ("", name) and not column.args.get("db") and column.name.lower() in given
+        for column in part.find_all(exp.Column)
+    )
+
+
+def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
+    """Return whether ORDER BY uses only output column names and ordinals."""
+    known = {name.lower() for name in names}
+    return all(
+        isinstance(item.this, exp.Literal)
+        or (isinstance(item.this, exp.Column) and not item.this.table and item.this.name.lower() in known)
+        for item in order.expressions
+    )
+
+
+def _inline_columns(part: exp.Expr, given: dict[str, exp.Expr]) -> None:
+    for column in list(part.find_all(exp.Column)):
+        value = given[column.name.lower()].copy()
+        column.replace(value if isinstance(value, _SIMPLE) else exp.Paren(this=value))

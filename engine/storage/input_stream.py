@@ -1,0 +1,59 @@
+"""This module streams Arrow batches from Python into a running DuckDB statement."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING
+
+from ..errors import Error
+from . import duck
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+_PROJECTED = "__duckraft_projected"
+
+
+@contextmanager
+def registered_stream(
+    connection: duck.Connection, name: str, schema: pa.Schema, batches: Iterable[pa.RecordBatch]
+) -> Iterator[None]:
+    """Register `batches` as the table `name` for a single scan inside the block. Raises errors.Error.
+
+    An exception from `batches` aborts the statement and is re-raised unchanged, since DuckDB would pass on only its
+    traceback as text.
+    """
+    import pyarrow as pa
+
+    failure: list[Exception] = []
+    reader = pa.RecordBatchReader.from_batches(schema, _watched(batches, failure))
+    duck.register(connection, name, reader)
+    try:
+        yield
+    except BaseException as error:
+        with suppress(Error):  # Rolling back the failed transaction removes the view anyway.
+            duck.guarded(lambda: connection.unregister(name))
+        raise (failure[0] if failure and isinstance(error, Exception) else error) from None
+    duck.guarded(lambda: connection.unregister(name))  # If this statement fails, the rows are lost.
+
+
+def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:
+    try:
+        yield from batches
+    except Exception as error:
+        failure.append(error)
+        raise
+
+
+def projected(connection: duck.Connection, batch: pa.RecordBatch, select: str) -> list[pa.RecordBatch]:
+    """Evaluate a select list over a batch, and return the rows in any order. Raises errors.Error.
+
+    `connection` must not belong to a session, since it keeps a view of the exhausted stream.
+    """
+    import pyarrow as pa
+
+    duck.register(connection, _PROJECTED, pa.RecordBatchReader.from_batches(batch.schema, [batch]))
+    return list(
+        duck.arrow_stream(connection, f"SELECT {select} FROM {_PROJECTED}", None, len(batch), is_plain=True)
+    )

@@ -1,0 +1,40 @@
+"""This module provides a picklable value with which another process can connect to the same database.
+
+It contains a password only if the URL had one or the user was prompted. Otherwise each process looks up its own. The
+URL's security options apply to every node.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from duckraft.engine.lazy import dataclass
+
+from .login import log_in_anywhere
+from .session import RemoteSession
+from .target import Target
+
+_NODE_S = 5.0
+"""This timeout is short because a node's own address may be firewalled, and the URL is then tried next."""
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteConnector:
+    """This class implements the connector interface of `duckraft.engine.dbapi.partitions`."""
+
+    target: Target
+
+    def session(self, address: str | None) -> RemoteSession:
+        """Open a session on the node at `HOST:PORT`, or for None at the URL's servers. Raises OperationalError."""
+        target = self.target
+        if address is not None and not target.socket:
+            host, _, port = address.rpartition(":")
+            target = replace(
+                target,
+                host=host.strip("[]"),
+                port=int(port),
+                others=(),
+                password=target.find_password(),  # The password file knows the server by its name in the URL.
+                connect_timeout_s=min(target.connect_timeout_s, _NODE_S),
+            )
+        return RemoteSession(log_in_anywhere(target)[0])

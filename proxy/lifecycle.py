@@ -1,0 +1,258 @@
+"""This module runs a server for a database, from opening its listeners to its graceful shutdown.
+
+Each address is announced once the server listens on it. SIGTERM or Ctrl-C stops the server gracefully, and a second
+signal stops it at once. `server.py` implements the server, and `shell` handles options and terminal output.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import resource
+import signal
+import ssl
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from duckraft.engine.errors import Error, ProgrammingError
+from duckraft.engine.lazy import dataclass
+from duckraft.engine.parser.dialect import Dialect
+
+from .limits import Limits
+from .tracing import tracing
+
+if TYPE_CHECKING:
+    from duckraft.engine.database import Database
+
+    from .server import Accepted, Address, Server
+
+log = logging.getLogger("duckraft.serve")
+
+Announce = Callable[[str, "Address"], None]
+"""This callback receives a protocol's name and the address at which its clients can now connect."""
+
+_STOPPING = (signal.SIGTERM, signal.SIGINT)
+_RESERVED_FILES = 512
+"""This many file descriptors are reserved for shards, logs and the process itself."""
+
+
+@dataclass(frozen=True, slots=True)
+class ClientOptions:
+    """These options configure how clients are served.
+
+    - `postgres`, `lines` and `quack` list addresses as `HOST:PORT` or `unix:PATH`.
+    - `certificate` and `key` are PEM files, or None for no TLS. `requires_tls` makes TLS mandatory over TCP.
+    - `client_authority` has the CAs of which one must have signed each client's certificate.
+    - `allow_anyone` permits listening beyond loopback although there are no users.
+    - `allow_files` lets clients use files on this machine.
+    - `http` is the dashboard's `HOST:PORT`, or None to disable it.
+    - `dialect` is the default SQL dialect.
+    """
+
+    postgres: tuple[str, ...] = ()
+    lines: tuple[str, ...] = ()
+    limits: Limits = field(default_factory=Limits)
+    certificate: Path | None = None
+    key: Path | None = None
+    client_authority: Path | None = None
+    requires_tls: bool = False
+    allow_anyone: bool = False
+    allow_files: bool = False
+    http: str | None = None
+    dialect: str = Dialect.DUCKDB.value
+    quack: tuple[str, ...] = ()
+
+
+def prepare_process(options: ClientOptions) -> None:
+    """Tune the process's memory use and raise its open file limit. Call this before opening a database."""
+    from .memory import freeze_modules, limit_malloc_retention
+
+    limit_malloc_retention()
+    freeze_modules()
+    # Arrow's own allocator retains about 5 MB for each thread that has converted a batch. The system's does not.
+    os.environ.setdefault("ARROW_DEFAULT_MEMORY_POOL", "system")
+    # Besides the clients with sessions, as many again may be logging in or sending cancel requests.
+    sockets = 2 * options.limits.connections + (options.limits.quack_sockets if options.quack else 0)
+    _raise_file_limit(sockets + _RESERVED_FILES)
+
+
+def serve_clients(
+    database: Database,
+    options: ClientOptions,
+    announce: Announce,
+    begin: Callable[[Server], None] = lambda _: None,
+    end: Callable[[], None] = lambda: None,
+    *,
+    warms_up: bool = False,
+) -> None:
+    """Serve clients until a signal or statement stops the server. Raises errors.Error if it cannot listen.
+
+    Call this on the main thread, which receives signals. `begin` gets the server before clients can connect. `end` runs
+    in another thread at shutdown, while clients are still connected. `warms_up` warms the database up before listening,
+    instead of while the first clients wait.
+    """
+    import uvloop
+
+    handlers = {number: signal.getsignal(number) for number in _STOPPING}
+    try:
+        with tracing(database.gateway), asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
+            runner.run(_serve(database, options, announce, begin, end, warms_up=warms_up))
+    finally:
+        for number, handler in handlers.items():  # The loop leaves its own defunct handlers installed.
+            signal.signal(number, handler)
+
+
+def stop_on_failure(failures: list[Error], server: Server) -> None:
+    """Stop the server if one of its databases cannot recover, so that a process supervisor can restart it.
+
+    The cause is appended to `failures`.
+    """
+
+    def stop(failure: Error) -> None:
+        failures.append(failure)
+        with suppress(RuntimeError):  # The event loop has ended.
+            server.loop.call_soon_threadsafe(server.ask_to_stop)
+
+    supervisor = server.database.gateway.transactions.supervisor
+    supervisor.on_failure = stop
+    if supervisor.failure is not None:
+        stop(supervisor.failure)
+
+
+async def _serve(
+    database: Database,
+    options: ClientOptions,
+    announce: Announce,
+    begin: Callable[[Server], None],
+    end: Callable[[], None],
+    *,
+    warms_up: bool,
+) -> None:
+    from duckraft.engine.access.login import check_exposure
+
+    from .authentication import certificate_hash
+    from .control import Control
+    from .lines.connection import LinesConnection
+    from .postgres.connection import PostgresConnection
+    from .server import Address, Server
+
+    listeners: list[tuple[type[Accepted], Address]] = [
+        *((PostgresConnection, Address.parse(text)) for text in options.postgres),
+        *((LinesConnection, Address.parse(text)) for text in options.lines),
+    ]
+    if options.quack:
+        from .quack.connection import QuackConnection  # Imported lazily: it loads Arrow.
+
+        listeners += [(QuackConnection, Address.parse(text)) for text in options.quack]
+    access = database.gateway.access
+    access.allow_files = options.allow_files
+    http = None if options.http is None else Address.parse(options.http)
+    addresses = [*(address for _, address in listeners), *([] if http is None else [http])]
+    hosts = ["localhost" if address.path else address.host for address in addresses]
+    check_exposure(hosts, access.has_users, options.allow_anyone)
+    hashed = None if options.certificate is None else certificate_hash(options.certificate)
+    server = Server(
+        database,
+        options.limits,
+        tls=_tls(options),
+        requires_tls=options.requires_tls,
+        certificate_hash=hashed,
+        settings={} if options.dialect == Dialect.DUCKDB else {"dialect": options.dialect},
+    )
+    _note_certificates(database, options)
+    database.gateway.server = Control(server, lambda: reload(server, options))
+    _on_signals(server.loop, lambda: _stop(server))
+    waits = False
+    watched = None
+    try:
+        if warms_up:
+            await server.beside(partial(_warm_up, database, for_postgres=bool(options.postgres)))
+        begin(server)
+        database.gateway.alerts.start()
+        for kind, address in listeners:
+            at_first = partial(_make_catalog, database) if kind is PostgresConnection else None
+            announce(kind.protocol, await server.listen(kind, address, at_first))
+        if http is not None:
+            from .http.server import PROTOCOL, HttpServer
+
+            watched = HttpServer(server, http)
+            announce(PROTOCOL, watched.address)
+        server.workers.start(partial(_warm_up, database))
+        waits = await server.stop_asked
+        log.info("stopping: %d clients", len(server.connections))
+        await server.beside(end)
+    finally:
+        await server.stop(wait_for_clients=waits)
+        if watched is not None:
+            await server.beside(watched.close)
+
+
+def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
+    """Load what the first statements would wait for."""
+    with suppress(Error), database.session() as session:
+        session.execute("SELECT 1").close()
+    if for_postgres:
+        _make_catalog(database)
+
+
+def _make_catalog(database: Database) -> None:
+    """Build the PostgreSQL catalog, which takes half a second, before a client needs it."""
+    from duckraft.engine.postgres.pg_catalog.population import refresh
+
+    with suppress(Error):
+        refresh(database.gateway, "")
+
+
+def _tls(options: ClientOptions) -> ssl.SSLContext | None:
+    from .tls import server_context
+
+    if options.certificate is not None and options.key is not None:
+        return server_context(options.certificate, options.key, options.client_authority)
+    if options.certificate is not None or options.key is not None or options.requires_tls:
+        raise ProgrammingError("encryption requires --tls-certificate and --tls-key", sqlstate="22023")
+    return None
+
+
+def _note_certificates(database: Database, options: ClientOptions) -> None:
+    if options.certificate is not None:
+        from .tls import certificates_in
+
+        files = {"server": options.certificate, "client authority": options.client_authority}
+        database.gateway.certificates["clients"] = certificates_in(files)
+
+
+def reload(server: Server, options: ClientOptions) -> None:
+    """Reload the certificates for new connections. Raises errors.Error."""
+    from .authentication import certificate_hash
+
+    server.tls = _tls(options)
+    _note_certificates(server.database, options)
+    if options.certificate is not None:
+        server.log_ins.authentication.certificate_hash = certificate_hash(options.certificate)
+
+
+def _stop(server: Server) -> None:
+    """Handle a signal: the first requests a graceful shutdown, and the next forces it."""
+    server.was_signaled = True
+    if server.stop_asked.done():
+        server.hurry()
+    else:
+        server.ask_to_stop()
+
+
+def _on_signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> None:
+    for number in _STOPPING:
+        loop.add_signal_handler(number, stop)
+
+
+def _raise_file_limit(wanted: int) -> None:
+    """Raise the soft limit on open files to `wanted`, or to the hard limit if that is lower."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft != resource.RLIM_INFINITY and soft < wanted:
+        most = wanted if hard == resource.RLIM_INFINITY else min(wanted, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most, hard))

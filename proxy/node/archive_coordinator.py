@@ -1,0 +1,254 @@
+"""This module archives a cluster's outline (its settings and groups), and coordinates the groups' archives.
+
+Once a second, the primary sends each group the archive settings and collects its status. A restore can go only as far
+as the archive that ends first, so idle groups are asked to advance theirs whenever another group has committed. A group
+that is unreachable or not archiving appears as an error in the cluster's archive status.
+
+`duckraft.engine.backup.outlines` defines the layout, and `groups/archive_service.py` implements a group's side.
+"""
+
+from __future__ import annotations
+
+import math
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING
+
+from duckraft.engine.admin.cluster_lookup import cluster_of
+from duckraft.engine.backup.companions import Companions
+from duckraft.engine.consensus.coordination.outline import GroupOutline, Outline
+from duckraft.engine.errors import Error, OperationalError, QueryCanceledError
+from duckraft.engine.gateway.gateway import Gateway
+from duckraft.engine.lazy import dataclass
+from duckraft.engine.retry import retried
+from duckraft.engine.settings import CLUSTER_SETTINGS
+
+from .clock_propagation import CLOCK
+from .groups.archive_service import ArchiveRequest, archiver_of, request_archive, turn_off
+from .groups.group_client import Guest
+from .groups.groups import NodeGroups
+from .periodic_task import PeriodicTask
+
+if TYPE_CHECKING:
+    from duckraft.engine.backup.archiver import Status
+    from duckraft.engine.storage.archive.timeline import Timeline
+
+_POLL_S = 1.0
+_NUDGE_S = 0.5
+"""An idle group waits this long for the store when it advances its archive."""
+_PATIENCE_S = 10.0
+"""A group may be unavailable this long, as during a failover or its creation, before that is an archive error."""
+_FLUSH_S = 60.0
+_EXPIRY_S = 3600.0
+_AGAIN_S = 0.1
+
+
+@dataclass(frozen=True, slots=True)
+class _LastStatus:
+    """This records a group's last status and when it arrived. `failure` is why none has arrived since."""
+
+    at_s: float
+    status: Status | None = None
+    failure: Error | None = None
+
+
+class ArchiveCoordinator:
+    """This `Companion` of a node's database runs until `close`. `settings` returns the explicit cluster settings."""
+
+    def __init__(
+        self, gateway: Gateway, groups: NodeGroups, settings: Callable[[], Mapping[str, str]]
+    ) -> None:
+        self._gateway = gateway
+        self._groups = groups
+        self._settings = settings
+        self._heard: dict[str, _LastStatus] = {}
+        """The keys are group IDs."""
+        self._turned_off: set[str] = set()
+        self._positions: dict[str, int] = {}
+        self._wanted_us = 0
+        """The archives of all groups should reach this time."""
+        self._noting = threading.Lock()
+        self._recorded: tuple[str, Outline] | None = None
+        self._unsent: list[tuple[int, Outline]] = []
+        self._failure = ""
+        self._expires_at_s = 0.0
+        gateway.shared(Companions).append(self)
+        self._repeating = PeriodicTask("cluster's archive", self.look, _POLL_S)
+
+    def close(self) -> None:
+        """Stop the background task. This is idempotent."""
+        self._repeating.close()
+
+    def look(self) -> None:
+        """Run one round of archive coordination, if this node is the primary."""
+        if not cluster_of(self._gateway).is_primary:
+            self._heard, self._turned_off, self._recorded = {}, set(), None
+        elif not self._gateway.catalog.archive.location:
+            self._heard = {}
+            self._turn_off()
+        else:
+            self._turned_off = set()
+            if self._expire not in (chores := archiver_of(self._gateway).chores):
+                chores.append(self._expire)
+            self._keep_up()
+            with suppress(Error):
+                self._note_outline()
+
+    def back_up(self, *, is_whole: bool) -> None:
+        """Archive the outline, and take a base backup of every group. See `Companion.back_up`."""
+        self._note_outline()
+        if self._groups.known():
+            settings = self._gateway.catalog.archive
+            self._request_all(
+                ArchiveRequest(settings, CLOCK.next_us(), backs_up=True, is_whole=is_whole), lambda _: True
+            )
+            self.flush()
+            archiver_of(self._gateway).flush(_FLUSH_S)
+
+    def flush(self) -> None:
+        """Wait until every group has archived its commits so far. See `Companion.flush`."""
+        settings, now_us = self._gateway.catalog.archive, CLOCK.next_us()
+        self._request_all(
+            ArchiveRequest(settings, now_us, _FLUSH_S), lambda status: status.until_us >= now_us
+        )
+
+    def statuses(self, own: Status) -> Mapping[str, Status]:
+        """Return the archive status of the cluster settings and of each group. See `Companion.statuses`."""
+        if not cluster_of(self._gateway).is_primary or not self._gateway.catalog.archive.location:
+            return {}
+        now_s = time.monotonic()
+        fine = replace(own, lag_s=0.0, waiting_bytes=0, gaps=0, error="")
+        found = {"the cluster's settings": replace(fine, error=self._failure)}
+        for group in self._groups.known():
+            heard = self._heard.setdefault(group.id, _LastStatus(now_s))
+            status, silent_s = heard.status or fine, now_s - heard.at_s
+            if silent_s > _PATIENCE_S or (heard.failure is not None and not _is_transient(heard.failure)):
+                why = "no response" if heard.failure is None else heard.failure.message
+                status = replace(status, lag_s=status.lag_s + silent_s, error=why)
+            found[f'the group "{group.name}"'] = status
+        return found
+
+    def reached_us(self) -> float:
+        """Return the time up to which all groups can be restored. See `Companion.reached_us`."""
+        heard = (self._heard.get(group.id) for group in self._groups.known())
+        # A status from an earlier timeline does not count.
+        inside = f"/{self._gateway.catalog.archive.timeline}/"
+        return min(
+            (
+                _reached_us(one.status) if one and one.status and inside in one.status.location else 0
+                for one in heard
+            ),
+            default=math.inf,
+        )
+
+    def _keep_up(self) -> None:
+        """Poll all groups, and advance the archives that trailed another group's commits in the last round."""
+        guests, archiver = self._groups.guests(), archiver_of(self._gateway)
+        statuses = {"": archiver.own_status()}
+        if (
+            not guests or not statuses[""].until_us
+        ):  # The groups need the timeline to exist before they start.
+            return
+        if statuses[""].until_us < self._wanted_us:
+            with suppress(Error):
+                archiver.flush(_NUDGE_S)
+        reached_us = int(min(_reached_us(statuses[""]), self.reached_us()))
+        request = ArchiveRequest(
+            self._gateway.catalog.archive, self._wanted_us, _NUDGE_S, reached_us=reached_us
+        )
+        for guest in guests:
+            with suppress(Error):
+                statuses[guest.group.id] = self._request(guest, request)
+        for id_, status in statuses.items():
+            if self._positions.get(id_) != status.position:
+                self._positions[id_] = status.position
+                self._wanted_us = max(self._wanted_us, status.until_us)
+
+    def _request_all(self, request: ArchiveRequest, is_done: Callable[[Status], bool]) -> None:
+        """Send a request to every group and check the result. Raises errors.Error, which names the failing group."""
+        for guest in self._groups.guests():
+            try:
+                status = retried(partial(self._request, guest, request), _is_transient, _PATIENCE_S, _AGAIN_S)
+            except QueryCanceledError:
+                raise
+            except Error as error:
+                raise _group_error(guest, error.message, error.sqlstate) from None
+            if not is_done(status):
+                raise _group_error(
+                    guest, status.error or "timed out waiting for the archive storage", "58030"
+                )
+
+    def _request(self, guest: Guest, request: ArchiveRequest) -> Status:
+        id_ = guest.group.id
+        try:
+            status = request_archive(guest, request)
+        except Error as error:
+            self._heard[id_] = replace(self._heard.get(id_) or _LastStatus(time.monotonic()), failure=error)
+            raise
+        self._heard[id_] = _LastStatus(time.monotonic(), status)
+        return status
+
+    def _turn_off(self) -> None:
+        for guest in self._groups.guests():
+            if guest.group.id not in self._turned_off:
+                with suppress(Error):
+                    turn_off(guest)
+                    self._turned_off.add(guest.group.id)
+
+    def _note_outline(self) -> None:
+        """Archive the outline if it changed. Raises errors.Error; a change keeps its timestamp until it is stored."""
+        # Imported lazily: few clusters have an archive.
+        from duckraft.engine.backup.outlines import add_outline
+
+        with self._noting:
+            timeline, outline = archiver_of(self._gateway).timeline(), self._outline()
+            if self._recorded != (timeline.name, outline):
+                is_same = self._recorded is not None and self._recorded[0] == timeline.name
+                self._unsent = [*(self._unsent if is_same else ()), (CLOCK.next_us(), outline)]
+                self._recorded = timeline.name, outline
+            try:
+                while self._unsent:
+                    add_outline(timeline, *self._unsent[0])
+                    del self._unsent[0]
+            except Error as error:
+                self._failure = error.message
+                raise
+            self._failure = ""
+
+    def _expire(self, timeline: Timeline) -> None:
+        """Delete expired outlines, at most once per `_EXPIRY_S`. Raises errors.Error."""
+        from duckraft.engine.backup.outlines import expire_outlines
+
+        if time.monotonic() > self._expires_at_s:
+            self._expires_at_s = time.monotonic() + _EXPIRY_S
+            expire_outlines(timeline)
+
+    def _outline(self) -> Outline:
+        groups: Sequence[GroupOutline] = [
+            GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
+        ]
+        return Outline(
+            {name: text for name, text in self._settings().items() if name in CLUSTER_SETTINGS}, tuple(groups)
+        )
+
+
+def _reached_us(status: Status) -> int:
+    return status.until_us if status.backup_us and not status.gaps else 0
+
+
+def _is_transient(error: Error) -> bool:
+    """Return whether an error is transient: the node is unreachable or is not the primary."""
+    return error.sqlstate.startswith(("08", "57P"))
+
+
+def _group_error(guest: Guest, why: str, sqlstate: str) -> OperationalError:
+    return OperationalError(
+        f'could not archive the group "{guest.group.name}": {why}',
+        sqlstate=sqlstate,
+        hint="Check the group with SHOW GROUPS. Each of its nodes needs access to the archive storage and the key "
+        "file.",
+    )

@@ -1,0 +1,235 @@
+"""This module runs a cluster node's background tasks, none of which blocks a statement.
+
+The node exchanges status reports with the other members, and acts on them through leadership management
+(`leadership.py`), events (`events.py`) and the coordination store. `duckraft.engine.consensus.raft` runs elections, and
+`cluster.py` exposes the state to sessions.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping, Sequence
+
+from duckraft.engine.catalog.store import NEWEST_FORMAT
+from duckraft.engine.consensus.coordination.configuration import ClusterConfiguration
+from duckraft.engine.consensus.coordination.membership import Member, MemberState
+from duckraft.engine.gateway.table_format import NodeFormats
+from duckraft.engine.parser.durations import milliseconds
+from duckraft.engine.replication.replica import Replica
+from duckraft.engine.storage import duck
+from duckraft.engine.storage.operations import VERSION_WITH_DIRECTIVES
+from duckraft.engine.version import __version__
+
+from ..memory import trim_malloc
+from .cluster_state import ClusterState
+from .coordination import Coordination
+from .events import Events
+from .failure_detector import FailureDetector
+from .freshness import Freshness
+from .health import Health
+from .high_water import HighWaterMarks
+from .leadership import Leadership
+from .links.links import Links
+from .periodic_task import PeriodicTask
+from .primary_monitor import PrimaryMonitor
+from .reports import IDLE_INTERVAL_S, INTERVAL_S, PROTOCOL_VERSION, ReceivedReport, Report, Reports
+
+RECOVERY = "recovery."
+"""The setting for a node's recovery strategy is named with this prefix and the node's name."""
+IMMEDIATE = "immediate"
+_HEALTH_S = 2.0
+_STORE_S = 1.0
+_TRIM_S = 30.0
+
+
+class BackgroundTasks:
+    """These tasks run from `start` until `close`. Their components are public attributes.
+
+    `has_failed` means that the node is returning from a failure, so its recovery strategy applies. `give_up` is called
+    for a node that is silent while another is the primary, so that requests to it can be abandoned.
+    """
+
+    def __init__(
+        self,
+        links: Links,
+        replica: Replica,
+        coordination: Coordination,
+        configuration: ClusterConfiguration,
+        high_water: HighWaterMarks,
+        *,
+        has_failed: bool = False,
+        give_up: Callable[[int], None] = lambda _: None,
+    ) -> None:
+        self._links = links
+        self._replica = replica
+        self._coordination = coordination
+        self._high_water = high_water
+        self._has_failed = has_failed
+        self._give_up = give_up
+        self._health = Health(replica.gateway)
+        with replica.gateway.internal_connection() as connection:
+            self._threads = int(duck.rows(connection, "SELECT system.main.current_setting('threads')")[0][0])
+        self._started_at = time.time()
+        self._store_trouble = ""
+        self._trimmed_s = time.monotonic()
+        self.events = Events(replica.gateway.monitor.cluster_events, links.shown)
+        self.state = ClusterState(coordination, configuration, self.events)
+        self.reports = Reports(links, self._report)
+        self.detector = FailureDetector(links, self.reports, self.state)
+        self.primary_monitor = PrimaryMonitor(replica, self.state, self.reports, self.detector)
+        self.freshness = Freshness(links, replica, self.state, self.detector)
+        self.leadership = Leadership(links, replica, self.state, self.reports, self.detector)
+        replica.gateway.shared(NodeFormats).reported = self._catalog_formats
+        self._replicas_keep_up = True
+        self._looking: PeriodicTask | None = None
+        self._repeating: list[PeriodicTask] = []
+        self.watchers: list[Callable[[], None]] = []
+        """`record_write` calls these callbacks."""
+
+    def start(self) -> None:
+        """Start the tasks with the last known members and settings, since the store may be unavailable."""
+        self._apply_settings()
+        self._replica.journal.ack_policy.is_there = lambda number: (
+            self.detector.is_there(number) and not self.detector.is_full(number)
+        )
+        self._replica.journal.may_load = lambda: self._replicas_keep_up
+        self._replica.gateway.transactions.prepared.may_log_once = lambda: self.reports.all_replay(
+            self._replica.journal.driver.status().membership.members, VERSION_WITH_DIRECTIVES
+        )
+        self.state.start(self._take_settings)
+        self._looking = PeriodicTask("reports", self._tick, INTERVAL_S)
+        self._repeating = [self._looking, PeriodicTask("health", self._health.look, _HEALTH_S)]
+        if self._coordination.server() is None:
+            self._repeating.append(PeriodicTask("coordination", self._maintain_store, _STORE_S))
+        self._links.on_loss = self.record_write
+
+    def record_write(self) -> None:
+        """Wake the tasks because a link has failed or this node's role or state has changed. This never blocks."""
+        if self._looking is not None:
+            self._looking.wake()
+        for watcher in self.watchers:
+            watcher()
+
+    def close(self) -> None:
+        """Stop all tasks. This is idempotent."""
+        self.state.close()
+        for one in self._repeating:
+            one.close()
+        self.leadership.close()
+        self._health.close()
+
+    def coordinator(self) -> int | None:
+        """Return the number of the node that leads the coordination store, or None."""
+        return self._coordination.leader()
+
+    def _catalog_formats(self) -> dict[str, int | None]:
+        names = {member.number: member.name for member in self.state.members}
+        numbers = {*names, *self._replica.journal.driver.status().membership.members}
+        formats = self.reports.catalog_formats(numbers - {self._links.me.number})
+        return {names.get(number, str(number)): known for number, known in formats.items()}
+
+    def _tick(self) -> None:
+        """Exchange status reports, and update everything that depends on them."""
+        self.detector.look(INTERVAL_S if self._looking is None else self._looking.interval_s)
+        members = self.state.members
+        own = self.reports.exchange({member.number for member in members} - {self._links.me.number})
+        heard = self.reports.heard()
+        for number, one in heard.items():
+            self._high_water.hear(number, one.report.marks)
+        self.primary_monitor.look()
+        self._note_events(members, heard)
+        self.freshness.look(own.applied)
+        others = {number for number in heard if self.detector.is_there(number)} - {self._links.me.number}
+        self._replicas_keep_up = not any(map(self.reports.falls_behind, others))
+        status = self._replica.journal.driver.status()
+        self.detector.expect(status.membership.voters)
+        if status.leader is not None and not status.leads and self._links.is_lost(status.leader):
+            self._replica.journal.driver.lose_contact(status.leader)
+        for member in members:
+            if status.leader not in (None, member.number) and self.detector.is_unspecified(member.number):
+                self._give_up(member.number)
+        self.leadership.look(own)
+        self._advise_logs()
+
+    def _advise_logs(self) -> None:
+        """Let the Raft logs rely on the failure detector, and report less often while they do."""
+        data, store = self._replica.journal.driver, self._coordination.server()
+        slack_s = self.detector.slack_s()
+        for log in (data,) if store is None else (data, store):
+            log.advise(
+                may_quiesce=self.detector.vouches_for(log.status().membership.members), slack_s=slack_s
+            )
+        is_idle, now_s = data.status().is_quiescent, time.monotonic()
+        if self._looking is not None:
+            self._looking.interval_s = IDLE_INTERVAL_S if is_idle else INTERVAL_S
+        if is_idle and now_s > self._trimmed_s + _TRIM_S:
+            self._trimmed_s = now_s
+            trim_malloc()
+
+    def _note_events(self, members: Sequence[Member], heard: Mapping[int, ReceivedReport]) -> None:
+        self.events.compare(
+            {member.name for member in members if self.detector.is_there(member.number)},
+            heard,
+            awaited={member.name for member in members if member.state is not MemberState.DRAINING},
+            vacant_s=self.primary_monitor.no_primary_s(),
+        )
+
+    def _report(self) -> Report:
+        status, replica = self._replica.journal.driver.status(), self._replica
+        health, ailments = self._health.state(
+            status, is_full=replica.is_full, slack_s=self.detector.slack_s()
+        )
+        behind_bytes = {str(number): replica.journal.bytes_after(at) for number, at in status.matches.items()}
+        return Report(
+            name=self._links.me.name,
+            version=__version__,
+            is_primary=replica.is_primary,
+            term=status.term,
+            position=status.last_index,
+            applied=replica.journal.position,
+            health=health,
+            ailments=ailments,
+            behind_bytes=behind_bytes if replica.is_primary else None,
+            threads=self._threads,
+            running=sum(session.is_running for session in replica.gateway.sessions.members()),
+            is_full=status.is_full,
+            started_at=self._started_at,
+            duckdb=duck.VERSION,
+            marks=self._high_water.own(),
+            has_leader=status.leader is not None,
+            operations_version=VERSION_WITH_DIRECTIVES,
+            protocol_version=PROTOCOL_VERSION,
+            catalog_format=NEWEST_FORMAT,
+            is_serving=self.leadership.is_serving,
+            delay_s=round(self.detector.delay_s, 3),
+        )
+
+    def _maintain_store(self) -> None:
+        replicas = self._replica.journal.driver.status().membership.members
+        trouble = self._coordination.maintain(replicas if self._replica.is_primary else None)
+        if bool(trouble) != bool(self._store_trouble):
+            message = "the coordination store is available again"
+            if trouble:
+                message = f"cluster membership and settings cannot be changed: {trouble}"
+            self.events.note("coordination", self._links.me.name, message)
+        self._store_trouble = trouble
+
+    def _take_settings(self) -> None:
+        self._apply_settings()
+        self._recover()
+
+    def _apply_settings(self) -> None:
+        settings, journal = self.state.settings, self._replica.journal
+        journal.ack_policy.mode = settings.replication_mode
+        journal.driver.set_times(settings.heartbeat_interval_s, settings.failure_timeout_s)
+
+    def _recover(self) -> None:
+        """Apply the recovery strategy once after a failure: allow leadership now, after a delay, or manually."""
+        if not self._has_failed:
+            return
+        strategy = self.state.texts.get(RECOVERY + self._links.me.name, IMMEDIATE)
+        if strategy.startswith("delayed"):
+            self.leadership.delay(milliseconds(strategy.removeprefix("delayed"), "recovery") / 1000)
+        elif strategy == "manual":
+            self._coordination.members.set_state(self._links.me.name, MemberState.DRAINING)
+        self._has_failed = False

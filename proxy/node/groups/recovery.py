@@ -1,0 +1,94 @@
+"""This module finishes work that a failed coordinator left in groups, and breaks deadlocks across groups.
+
+The primary searches for prepared transactions, including those in its own database, and finishes interrupted DDL. The
+other nodes search less often, to cover groups that the primary cannot reach. The first node to find a transaction
+resolves it. `duckraft.engine.cluster.distributed` determines the outcome.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
+from functools import partial
+
+from duckraft.engine.cluster.distributed.connections.metadata_group import is_primary
+from duckraft.engine.cluster.distributed.ddl.schema_changes import finish
+from duckraft.engine.cluster.distributed.transactions.commit_driver import forget_decisions, settle_group
+from duckraft.engine.cluster.distributed.transactions.deadlocks import RECOVERY, end_deadlocks
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.engine.executor.context import Context
+from duckraft.engine.executor.remote.group_sessions import groups_of, sessions_of
+from duckraft.engine.gateway.services.sessions import Client
+from duckraft.engine.transactions.distributed.steps import HOME
+
+from ..periodic_task import PeriodicTask
+from .condition import Condition, condition_of
+
+INTERVAL_S = 5.0
+DEADLOCKS_S = 1.0
+_REPLICA_INTERVAL_S, _FORGETS_S = 20.0, 60.0
+_EAGER_S, _EAGER_INTERVAL_S = 10.0, 0.25
+"""After a failure, the primary polls for this long at this shorter interval, because writers may be waiting."""
+
+
+class GroupRecovery:
+    """`GroupRecovery` runs one node's recovery and deadlock detection threads until `close`.
+
+    `condition` returns the `Condition` of the named group, or raises errors.Error.
+    """
+
+    def __init__(
+        self, database: Database, condition: Callable[[str], Condition] = lambda _: Condition()
+    ) -> None:
+        self._condition = condition
+        self._eager_until_s = 0.0
+        self._looked_s = self._forgot_s = time.monotonic()
+        self._decisions: Mapping[str, Collection[str]] = {}
+        self._sessions = [database.session(Client(application=name)) for name in ("", RECOVERY, "")]
+        for session in self._sessions:
+            session.is_counted = False
+        settling, finishing, waiting = (session.context for session in self._sessions)
+        # Each task has its own thread, because DDL waits for the locks of prepared transactions.
+        self._recovering: list[PeriodicTask] = []
+        self._recovering += [
+            PeriodicTask("groups' prepared transactions", partial(self._settle, settling), INTERVAL_S),
+            PeriodicTask("groups' definitions", partial(self._finish, finishing), INTERVAL_S),
+        ]
+        self._deadlocks = PeriodicTask("groups' deadlocks", partial(end_deadlocks, waiting), DEADLOCKS_S)
+
+    def hurry(self) -> None:
+        """Speed up recovery after a suspected failure or this node's promotion. This does not block."""
+        self._eager_until_s = time.monotonic() + _EAGER_S
+        for one in self._recovering:
+            one.wake()
+
+    def close(self) -> None:
+        """Stop the threads and close their sessions. This is idempotent."""
+        for one in (*self._recovering, self._deadlocks):
+            one.close()
+        for session in self._sessions:
+            session.close()
+
+    def _settle(self, context: Context) -> None:
+        now_s = time.monotonic()
+        is_eager = is_primary(context) and now_s < self._eager_until_s
+        for one in self._recovering:
+            one.interval_s = _EAGER_INTERVAL_S if is_eager else INTERVAL_S
+        if now_s < self._looked_s + _REPLICA_INTERVAL_S and not is_primary(context):
+            return
+        self._looked_s, groups = now_s, groups_of(context)
+        for group in [HOME, *groups] if groups else ():
+            with suppress(Error):  # The group has no primary, or another node is resolving it.
+                found = condition_of(context.gateway) if group == HOME else self._condition(group)
+                if found.has_prepared:
+                    settle_group(sessions_of(context), group, orphans=found.orphans)
+        if groups and now_s > self._forgot_s + _FORGETS_S and is_primary(context):
+            self._forgot_s = now_s
+            with suppress(Error):
+                self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
+
+    def _finish(self, context: Context) -> None:
+        with suppress(Error):  # A group that the DDL needs has no primary.
+            finish(context)

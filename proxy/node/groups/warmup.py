@@ -1,0 +1,35 @@
+"""This module warms up the code paths that a group's process will need as a primary.
+
+The first client may arrive during a failover, and would wait longer for this initialization than for the election. The
+group's data is not touched.
+"""
+
+from __future__ import annotations
+
+from duckraft.engine.access.native import native_names
+from duckraft.engine.database import Database
+from duckraft.engine.storage import duck
+
+_WARMUP_STATEMENTS = (
+    ("CREATE TABLE t (id BIGINT PRIMARY KEY, v VARCHAR) SHARD BY HASH (id)", None),
+    ("INSERT INTO t VALUES (?, ?)", [1, "a"]),
+    ("INSERT INTO t VALUES (?, ?)", [2, "b"]),
+    ("SELECT v, count(*) FROM t GROUP BY v", None),
+)
+
+
+def warm_up(database: Database, *, allows_files: bool) -> None:
+    """Warm up the process that serves a group's `database`. Raises errors.Error.
+
+    `allows_files` says whether its server will let SQL access files.
+    """
+    if not allows_files:
+        database.gateway.access.enable_file_restrictions()
+    native_names()
+    with database.gateway.internal_connection(about_rows=False) as connection:
+        # Binds DuckDB's own views.
+        duck.rows(connection, "SELECT count(*) FROM system.main.duckdb_columns()")
+    with Database.open(None, shards=2, threads=1) as scratch, scratch.session() as session:
+        session.is_counted = False
+        for sql, parameters in _WARMUP_STATEMENTS:
+            session.execute(sql, parameters).close()

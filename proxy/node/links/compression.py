@@ -1,0 +1,76 @@
+"""This module compresses traffic between nodes when the network is slower than the CPU.
+
+Incompressible data is detected cheaply and sent as it is. Decompression never allocates more than the given limit.
+"""
+
+from __future__ import annotations
+
+import struct
+
+import pyarrow
+
+from duckraft.engine.errors import OperationalError
+
+PACKED_BYTES_MIN = 4096
+"""Smaller bodies are not worth compressing."""
+_SLOW_S = 1 / 250e6
+"""LZ4 pays off when the network takes longer than this per byte."""
+_UNHINDERED_BYTES = 8 << 20
+"""The network counts as fast again after this many bytes were sent without blocking."""
+_MAX_RATIO = 0.9
+_SKIPPED = 31
+"""After an incompressible piece, this many pieces are sent uncompressed."""
+
+_CODEC = pyarrow.Codec("lz4_raw")
+_SIZE = struct.Struct("<I")
+
+
+class Compressor:
+    """A `Compressor` decides from one connection's measured throughput whether to compress its frames."""
+
+    def __init__(self) -> None:
+        self._byte_s = 0.0
+        """This is the moving average of the time per byte while the network was saturated."""
+        self._sent_bytes = 0
+        """This counts the bytes sent since a send last blocked."""
+        self._blocked_at: float | None = None
+        self._skip = 0
+
+    def sent(self, count: int, now: float, *, blocked: bool) -> None:
+        """Record that `count` bytes were sent. `blocked` means that the socket accepted no more."""
+        self._sent_bytes += count
+        if not blocked:
+            return
+        if self._blocked_at is not None and self._sent_bytes:
+            self._byte_s += ((now - self._blocked_at) / self._sent_bytes - self._byte_s) / 4
+        self._blocked_at, self._sent_bytes = now, 0
+
+    def idle(self) -> None:
+        """Record that the send queue is empty, so that idle time does not count as a slow network."""
+        self._blocked_at = None
+
+    def pack(self, body: bytes | memoryview) -> bytes | None:
+        """Return the compressed body, or None if it should be sent uncompressed."""
+        is_slow = self._byte_s > _SLOW_S and self._sent_bytes < _UNHINDERED_BYTES
+        if not is_slow or len(body) < PACKED_BYTES_MIN:
+            return None
+        if self._skip:
+            self._skip -= 1
+            return None
+        packed: bytes = _SIZE.pack(len(body)) + _CODEC.compress(body, asbytes=True)
+        if len(packed) <= _MAX_RATIO * len(body):
+            return packed
+        self._skip = _SKIPPED
+        return None
+
+
+def unpack(packed: bytes | memoryview, limit: int) -> bytes:
+    """Decompress the output of `pack`. Raises OperationalError (08P01) if it is corrupt or exceeds `limit`."""
+    size = _SIZE.unpack_from(packed)[0] if len(packed) >= _SIZE.size else limit + 1
+    if size <= limit:
+        try:
+            body: bytes = _CODEC.decompress(memoryview(packed)[_SIZE.size :], size, asbytes=True)
+            return body
+        except (OSError, ValueError):
+            pass
+    raise OperationalError("protocol violation by the peer: could not decompress a frame", sqlstate="08P01")

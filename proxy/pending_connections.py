@@ -1,0 +1,45 @@
+"""This module tracks unauthenticated connections, and chooses which to evict when there are too many.
+
+The victim is the oldest connection from the address that has the most. A client that opens many silent connections
+therefore evicts its own, and locks no other client out. `server.py` and `http/connection.py` set the limit and close
+the victims.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from .logins import client_origin
+
+T = TypeVar("T")
+
+
+class PendingConnections(Generic[T]):
+    """This set groups connections by client address. It is not thread-safe."""
+
+    def __init__(self) -> None:
+        self._places: dict[T, str] = {}
+        self._by_origin: dict[str, dict[T, None]] = {}
+
+    def __len__(self) -> int:
+        return len(self._places)
+
+    def join(self, one: T, address: str) -> None:
+        """Add a connection. `address` is `HOST:PORT`, or empty for a Unix socket."""
+        self._places[one] = client_origin(address)
+        self._by_origin.setdefault(self._places[one], {})[one] = None
+
+    def leave(self, one: T) -> None:
+        """Remove a connection that has closed or authenticated, if it is in the set."""
+        place = self._places.pop(one, None)
+        if place is not None:
+            del self._by_origin[place][one]
+            if not self._by_origin[place]:
+                del self._by_origin[place]
+
+    def next_to_evict(self, may_go: Callable[[T], bool] = lambda _: True) -> T | None:
+        """Return the connection to evict, or None if `may_go` allows none."""
+        largest = max(self._by_origin.values(), key=len, default={})
+        found = next(filter(may_go, largest), None)
+        return next(filter(may_go, self._places), None) if found is None else found

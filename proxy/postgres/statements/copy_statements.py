@@ -1,0 +1,322 @@
+"""This module executes COPY … FROM STDIN and COPY … TO STDOUT. `backend.py` transports the data.
+
+COPY FROM parses and spools the data as it arrives, and then loads it with one INSERT … SELECT. Locks are therefore held
+only during the load, and either all rows are inserted or none. COPY TO streams the rows of a query.
+
+Memory is bounded in both directions, and errors in the data name their line.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from datetime import MAXYEAR, MINYEAR, date
+from typing import TYPE_CHECKING
+
+from duckraft.engine.errors import DataError, Error, IntegrityError, ProgrammingError
+from duckraft.engine.executor.dml.point.plans import PointPlans
+from duckraft.engine.gateway.columns import insertable_columns
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.postgres.client import engine_name_of
+from duckraft.engine.postgres.column_bounds import bound_of
+from duckraft.engine.postgres.dialect.additions import translated
+from duckraft.engine.postgres.statement import Statement
+from duckraft.engine.storage import duck
+from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.storage.text_files.ambiguities import column_order_notice, is_other_order
+from duckraft.engine.storage.text_files.blank_lines import skipped
+from duckraft.engine.storage.text_files.load_errors import header_fault
+from duckraft.engine.storage.text_files.sample import HEAD_BYTES, Sample
+from duckraft.engine.types import Column, quote_identifier
+
+from ...spool import Spool
+from ..origins import client_columns, origins
+from ..values.rows import takes_arrow
+from .copy_binary import BinaryReader
+from .copy_columns import Target, check_bounds, prepared_batch
+from .copy_csv import CsvReader
+from .copy_lines import LineReader
+from .copy_rows import LINE, RowReader, column_name
+from .copy_syntax import CopyText, parse_copy
+from .copy_text import TextReader
+
+if TYPE_CHECKING:
+    import pyarrow as pa
+
+    from ..state import ClientState
+
+_BATCH_ROWS = 8192
+_FEW_ROWS = 256
+"""Up to this many rows are inserted faster as a VALUES list than through Arrow."""
+
+
+class CopyIn(Statement):
+    """`CopyIn` runs COPY FROM STDIN. Call `begin`, `feed` for each chunk, then `finish`; or `abort` at any time."""
+
+    def __init__(self, state: ClientState, text: CopyText) -> None:
+        self._state = state
+        self._text = text
+        self.format = int(text.options.format == "binary")
+        """This is the protocol's format code: 1 for binary, otherwise 0."""
+        self.columns: tuple[Column, ...] = ()
+        """These are the target columns, which `begin` sets."""
+        self._targets: list[Target] = []
+        self._reader: RowReader | None = None
+        self._spool: Spool | None = None
+        self._head = b""
+        """The start of the data is saved to diagnose errors that the header causes."""
+
+    def begin(self) -> None:
+        """Resolve the target columns and create the reader and the spool. Raises errors.Error."""
+        self._state.check_usable()
+        self.columns = _target_columns(self._state, self._text)
+        name = self._text.name[-1]
+        self._targets = [Target(name, column) for column in self.columns]
+        options = self._text.options
+        for wanted in (*options.force_null, *options.force_not_null):
+            if wanted != "*" and wanted.lower() not in {column.name.lower() for column in self.columns}:
+                raise ProgrammingError(f'FORCE column "{wanted}" not referenced by COPY', sqlstate="42703")
+        names = [column.name for column in self.columns]
+        match options.format:
+            case "binary":
+                self._reader = BinaryReader(name, self.columns)
+            case "csv":
+                self._reader = CsvReader(name, names, options)
+            case _:
+                self._reader = TextReader(name, names, options)
+        self._spool = Spool(self._state.session.context.gateway.scratch.path)
+
+    def feed(self, data: bytes) -> None:
+        """Parse and spool a chunk of the data. Raises errors.Error."""
+        self._head += data[: HEAD_BYTES - len(self._head)]
+        self._read(data, last=False)
+
+    def finish(self) -> int:
+        """Insert the spooled rows and return their count. If it raises errors.Error, no row is inserted."""
+        self._read(b"", last=True)
+        if blank := self._reader.blank_lines if isinstance(self._reader, CsvReader) else []:
+            self._state.tell(skipped(f'COPY "{self._text.name[-1]}"', len(blank), min(blank)))
+        spool = self._spool
+        if spool is None or not spool.count:
+            self.abort()
+            return 0
+        try:
+            count = self._insert_few(spool) if spool.count <= _FEW_ROWS else None
+            if count is None:
+                query, rows = self._parsed(spool) or (self._query(), spool.reader())
+                count = self._state.session.execute(self._insert(query), rows=rows).rowcount
+            self._warn_of_column_order()
+            return count
+        except DataError as error:
+            raise self._with_header_advice(self._locate_cast_error(spool, error)) from None
+        except IntegrityError as error:
+            reader = self._reader
+            line = reader.first_row_of_nulls if isinstance(reader, CsvReader) else 0
+            if error.sqlstate == "23502" and line and line not in blank:
+                error.message += f" (line {line} has only separators; specify SKIP_BLANK_LINES to skip it)"
+            raise
+        finally:
+            self.abort()
+
+    def _warn_of_column_order(self) -> None:
+        """Notify the client if the header lists the columns in a different order."""
+        header = self._reader.header if isinstance(self._reader, LineReader) else []
+        names = [column.name for column in self.columns]
+        if is_other_order(header, names):
+            hint = (
+                f"List the columns as in the header: COPY {self._text.name[-1]} ({', '.join(header)}) FROM …"
+            )
+            self._state.tell(column_order_notice(f'COPY "{self._text.name[-1]}"', header, names, hint))
+
+    def abort(self) -> None:
+        """Discard the spool and ignore further data."""
+        if self._spool is not None:
+            self._spool.close()
+        self._reader = self._spool = None
+
+    def _read(self, data: bytes, *, last: bool) -> None:
+        if self._reader is None or self._spool is None:
+            return
+        try:
+            for batch in self._reader.read(data, last=last):
+                if batch.num_rows:
+                    check_bounds(batch, self._targets, rounds=self._state.rounds_numeric)
+                    is_text = self._text.options.format != "binary"
+                    self._spool.add(prepared_batch(batch, self._targets) if is_text else batch)
+        except DataError as error:
+            raise self._with_header_advice(error) from None
+
+    def _with_header_advice(self, error: Error) -> Error:
+        """Return `error`, with an explanation added if the CSV header caused it."""
+        options, names = self._text.options, [column.name for column in self.columns]
+        if options.format != "csv" or options.header == "match":
+            return error
+        given = {"skip": str(options.skip), "header": options.header or "off"}
+        sample = Sample("", len(self._head), self._head)
+        if (fault := header_fault(sample, names, options.delimiter, given, is_file=False)) is not None:
+            error.message += f" ({fault.cause}; {fault.remedy})"
+        return error
+
+    def _insert_few(self, spool: Spool) -> int | None:
+        """Insert the rows as a VALUES list and return their count, or None if the fast path does not apply."""
+        gateway, row = self._state.session.context.gateway, f"({', '.join('?' * len(self.columns))})"
+        plans, shape = gateway.shared(PointPlans), self._insert(f"VALUES {row}")
+        plans.accept(shape)
+        if plans.find(shape, ()) is None or self._text.condition is not None:
+            return None
+        with gateway.internal_connection(about_rows=False) as connection:
+            duck.register(connection, INPUT_ROWS, spool.reader())
+            rows = duck.rows(connection, self._query())
+        if any(_may_be_inexact(value) for values in rows for value in values):
+            return None
+        text = self._insert(f"VALUES {', '.join([row] * len(rows))}")
+        return self._state.session.execute(text, [value for values in rows for value in values]).rowcount
+
+    def _parsed(self, spool: Spool) -> tuple[str, pa.RecordBatchReader] | None:
+        """Return a query and its typed rows if the spool is in memory and needs no DuckDB casts, or else None."""
+        import pyarrow as pa
+
+        from duckraft.engine.storage.arrow_types import parsed
+
+        if not spool.is_in_memory or self._text.condition is not None or any(map(bound_of, self.columns)):
+            return None
+        batch = parsed(pa.concat_batches(spool.reader()).columns[:-1], self.columns)
+        if batch is None:
+            return None
+        names = ", ".join(quote_identifier(column.name) for column in self.columns)
+        rows = pa.RecordBatchReader.from_batches(batch.schema, [batch])
+        return f"SELECT {names} FROM {quote_identifier(INPUT_ROWS)}", rows
+
+    def _insert(self, rows: str) -> str:
+        names = ", ".join(quote_identifier(column.name) for column in self.columns)
+        table = ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
+        return f"INSERT INTO {table} ({names}) {rows}"
+
+    def _query(self) -> str:
+        """Return the query that casts the spooled rows to their columns' types."""
+        names = [quote_identifier(column.name) for column in self.columns]
+        values = ", ".join(
+            f"{target.sql(index)} AS {name}"
+            for index, (target, name) in enumerate(zip(self._targets, names, strict=True))
+        )
+        query = f"SELECT {values} FROM {quote_identifier(INPUT_ROWS)}"
+        if self._text.condition is not None:
+            query = f"SELECT * FROM ({query}) WHERE {self._text.condition}"
+        return query
+
+    def _locate_cast_error(self, spool: Spool, error: DataError) -> Error:
+        """Return an error with the line of the first value that DuckDB cannot cast, or `error` if there is none."""
+        found: tuple[int, str, Target] | None = None
+        with self._state.session.context.gateway.internal_connection(about_rows=False) as connection:
+            for index, target in enumerate(self._targets):
+                value = target.sql(index)
+                duck.register(connection, INPUT_ROWS, spool.reader())
+                wrong = duck.rows(
+                    connection,
+                    f"SELECT {LINE}, CAST({column_name(index)} AS VARCHAR) FROM {quote_identifier(INPUT_ROWS)}"
+                    f" WHERE {column_name(index)} IS NOT NULL AND TRY({value}) IS NULL ORDER BY {LINE} LIMIT 1",
+                )
+                if wrong and (found is None or wrong[0][0] < found[0]):
+                    line, text = wrong[0]
+                    found = (line, text, target)
+        if found is None:
+            return error
+        line, text, target = found
+        return target.wrong(text, line)
+
+
+class CopyOut(Statement):
+    """`CopyOut` runs COPY {table | (query)} TO STDOUT. Iterating over it yields chunks of CopyData messages."""
+
+    def __init__(self, state: ClientState, text: CopyText) -> None:
+        self._state = state
+        self._text = text
+        self.format = int(text.options.format == "binary")
+        """This is the protocol's format code: 1 for binary, otherwise 0."""
+        self.count = 0
+        """This counts the rows written so far."""
+        self._result: Result | None = None
+
+    @property
+    def columns(self) -> tuple[Column, ...]:
+        """Return the result columns, starting the query on first use. Raises errors.Error."""
+        return self._started().columns
+
+    def __iter__(self) -> Iterator[bytes]:
+        """Yield the messages for one batch of rows at a time. Raises errors.Error."""
+        from .copy_writer import writer_for  # Imported lazily: it needs Arrow.
+
+        result = self._started()
+        context, query = self._state.session.context, self._query()
+        described = client_columns(result.columns, origins(context, translated(context, query)), query)
+        writer = writer_for(self._text.options, self._state.styled(described))
+        yield writer.start()
+        try:
+            if result.comes_as_arrow:
+                for batch in result.batches(_BATCH_ROWS):
+                    yield writer.batch(batch)
+                    self.count += batch.num_rows
+            else:
+                while rows := result.fetchmany():
+                    yield writer.rows(rows)
+                    self.count += len(rows)
+        finally:
+            result.close()
+            self._result = None
+        yield writer.end()
+
+    def _started(self) -> Result:
+        if self._result is None:
+            self._result = self._state.run(self._query(), arrow=takes_arrow)
+            self.count = 0
+        return self._result
+
+    def _query(self) -> str:
+        text = self._text
+        if text.query is not None:
+            return text.query
+        columns = (
+            [column.name for column in _target_columns(self._state, text)]
+            if text.columns is None
+            else text.columns
+        )
+        table = ".".join(map(quote_identifier, engine_name_of(self._state, text.name)))
+        return f"SELECT {', '.join(map(quote_identifier, columns))} FROM {table}"
+
+
+def find_copy(state: ClientState, sql: str) -> CopyIn | CopyOut | None:
+    """Return the client-side COPY in `sql`, or None for any other COPY. Raises errors.Error."""
+    text = parse_copy(sql)
+    if text is None:
+        return None
+    return CopyIn(state, text) if text.is_in else CopyOut(state, text)
+
+
+def _target_columns(state: ClientState, text: CopyText) -> tuple[Column, ...]:
+    """Return the columns that a COPY lists, or else all insertable columns. Raises errors.Error."""
+    name = engine_name_of(state, text.name)
+    context = state.session.context
+    is_temporary = len(name) == 1 and name[0].lower() in context.temporaries
+    table = None if is_temporary else context.gateway.find_placed(name)
+    if table is not None:
+        columns = tuple(one.column for one in insertable_columns(context.gateway, table))
+    else:
+        listed = ".".join(map(quote_identifier, name))
+        result = state.session.execute(f"SELECT * FROM {listed} LIMIT 0")
+        columns = result.columns
+        result.close()
+    if text.columns is None:
+        return columns
+    known = {column.name.lower(): column for column in columns}
+    for column in text.columns:
+        if column.lower() not in known:
+            raise ProgrammingError(
+                f'column "{column}" of relation "{name[-1]}" does not exist', sqlstate="42703"
+            )
+    if len({column.lower() for column in text.columns}) != len(text.columns):
+        raise ProgrammingError("a column is specified more than once", sqlstate="42701")
+    return tuple(known[column.lower()] for column in text.columns)
+
+
+def _may_be_inexact(value: object) -> bool:
+    """Return whether a value may stand for infinity, which DuckDB's client maps to an extreme date."""
+    return isinstance(value, date) and value.year in (MINYEAR, MAXYEAR)

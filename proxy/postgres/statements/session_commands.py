@@ -1,0 +1,145 @@
+"""This module implements DISCARD, DEALLOCATE and LISTEN, and warns of a misplaced BEGIN, COMMIT or ROLLBACK."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from duckraft.engine.errors import Notice, NotSupportedError, ProgrammingError
+from duckraft.engine.parser.text_cache import cached_by_text
+from duckraft.engine.parser.words import Words
+from duckraft.engine.postgres.settings.statements import Change
+from duckraft.engine.postgres.statement import NoticeOnly, Statement
+from duckraft.engine.types import quote_identifier
+
+if TYPE_CHECKING:
+    from ..state import ClientState
+
+
+_NOTHING_OPEN = Notice("there is no transaction in progress", sqlstate="25P01", severity="WARNING")
+
+
+def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Statement | None:
+    """Return a statement that handles BEGIN inside a transaction or COMMIT or ROLLBACK outside one, or else None.
+
+    PostgreSQL only warns in these cases. `is_implicit` means that the client did not begin the open transaction; BEGIN
+    then makes it explicit. Raises ProgrammingError for savepoints in an implicit transaction, and OperationalError
+    25P02.
+    """
+    verb, goes_back, is_bare = _first_words(sql)
+    if is_implicit and (verb in ("SAVEPOINT", "RELEASE") or goes_back):
+        word = "ROLLBACK TO" if verb == "ROLLBACK" else verb
+        raise ProgrammingError(f"{word} can only be used in transaction blocks", sqlstate="25P01")
+    if not is_bare and (verb != "PREPARE" or state.in_transaction):
+        return None
+    begins = verb in ("BEGIN", "START")
+    if is_implicit and begins:
+        return Change("BEGIN", state.check_usable)
+    if is_implicit:
+        state.tell(_NOTHING_OPEN)
+        return None
+    if state.in_transaction == begins:
+        if begins:
+            state.check_usable()
+            already = Notice(
+                "there is already a transaction in progress", sqlstate="25001", severity="WARNING"
+            )
+            return NoticeOnly(state, "BEGIN", already)
+        return NoticeOnly(state, "COMMIT" if verb in ("COMMIT", "END") else "ROLLBACK", _NOTHING_OPEN)
+    return None
+
+
+@cached_by_text
+def _first_words(sql: str) -> tuple[str, bool, bool]:
+    """Return the verb, whether TO follows it, and whether nothing follows it."""
+    words = Words(sql, "")
+    verb = words.name().upper()
+    words.take_one("TRANSACTION", "WORK")
+    is_bare = words.at_end
+    return verb, words.take("TO"), is_bare
+
+
+def begins_or_ends(sql: str) -> bool:
+    """Return whether a statement begins or ends a transaction, so that no implicit one remains after it."""
+    return _first_words(sql)[0] in ("BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "PREPARE")
+
+
+def find_discard(state: ClientState, sql: str) -> Statement:
+    """Parse DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY. Raises ProgrammingError."""
+    words = Words(sql, "DISCARD ALL | PLANS | SEQUENCES | TEMP | TEMPORARY")
+    words.expect("DISCARD")
+    what = words.take_one("ALL", "PLANS", "SEQUENCES", "TEMP", "TEMPORARY")
+    if what is None:
+        raise words.error()
+    words.finish()
+    do: dict[str, Callable[[], None]] = {
+        "ALL": lambda: _discard_all(state),
+        "TEMP": lambda: drop_temporary(state),
+        "TEMPORARY": lambda: drop_temporary(state),
+    }
+    return Change(f"DISCARD {'TEMP' if what == 'TEMPORARY' else what}", do.get(what, state.check_usable))
+
+
+def find_deallocate(state: ClientState, sql: str) -> Statement | None:
+    """Parse DEALLOCATE of ALL or of a protocol-level statement. Return None if the engine handles the name."""
+    words = Words(sql, "DEALLOCATE [PREPARE] name, or DEALLOCATE ALL")
+    words.expect("DEALLOCATE")
+    words.take("PREPARE")
+    if words.take("ALL"):
+        words.finish()
+        return Change("DEALLOCATE ALL", lambda: deallocate_all(state))
+    if words.at_end:
+        raise words.error()
+    lexeme = words.next
+    name = words.name()
+    folded = name if lexeme is not None and lexeme.text.startswith('"') else name.lower()
+    words.finish()
+    if folded not in state.statements:
+        return None
+    return Change("DEALLOCATE", lambda: _deallocate(state, folded))
+
+
+def find_listen(state: ClientState, sql: str) -> Statement:
+    """Return a no-op for UNLISTEN. Raises NotSupportedError for LISTEN and NOTIFY."""
+    verb = Words(sql, "").name().upper()
+    if verb == "UNLISTEN":
+        return Change("UNLISTEN", state.check_usable)
+    raise NotSupportedError(
+        f"{verb} is not supported", hint="Poll a table for new rows, or use a message queue."
+    )
+
+
+def deallocate_all(state: ClientState) -> None:
+    """Deallocate all statements prepared through the protocol or by PREPARE. Raises errors.Error."""
+    state.check_usable()
+    state.statements.clear()
+    for name in list(state.session.context.prepared):
+        state.session.execute(f"DEALLOCATE {quote_identifier(name)}").close()
+
+
+def drop_temporary(state: ClientState) -> None:
+    """Drop the session's temporary tables and views. Raises errors.Error."""
+    state.check_usable()
+    for name in sorted(state.session.context.temporaries):
+        found = state.session.execute(
+            "SELECT 'VIEW' FROM duckdb_views() WHERE temporary AND system.main.lower(view_name) = $1", [name]
+        ).fetchall()
+        kind = "VIEW" if found else "TABLE"
+        state.session.execute(f"DROP {kind} IF EXISTS temp.{quote_identifier(name)}").close()
+
+
+def _deallocate(state: ClientState, name: str) -> None:
+    state.check_usable()
+    state.statements.pop(name, None)
+
+
+def _discard_all(state: ClientState) -> None:
+    state.check_usable()
+    if state.in_transaction:
+        raise ProgrammingError("DISCARD ALL cannot run inside a transaction block", sqlstate="25001")
+    state.cursors.close_all()
+    deallocate_all(state)
+    state.settings.reset("role")
+    state.settings.reset_all()
+    drop_temporary(state)
+    state.session.execute("SELECT pg_advisory_unlock_all()").close()

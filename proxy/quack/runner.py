@@ -1,0 +1,316 @@
+"""This module executes a Quack client's statements, in the session's worker.
+
+A scan either has the types that the client has cached or fails. A COMMIT that rolls back fails. `attachment.py` handles
+threads and cancellation.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from typing import TYPE_CHECKING, Any
+
+import pyarrow as pa
+
+from duckraft.engine.errors import Error, NotSupportedError, OperationalError
+from duckraft.engine.gateway.results.result import Result
+from duckraft.engine.parser.classify import StatementKind, begins_as_write, classify
+from duckraft.engine.parser.isolation import Isolation
+from duckraft.engine.parser.lexer import significant
+from duckraft.engine.parser.names import object_name
+from duckraft.engine.parser.split import several_statements
+from duckraft.engine.storage.rows import INPUT_ROWS
+from duckraft.engine.types import quote_identifier
+
+from ..server import RUN_WHILE_PAUSED
+from . import wire
+from .catalog import ClientCatalog, changed
+from .few_rows import values_of
+from .rows import COUNT, Rows, nulls, rows_of, success
+from .statements import Scan, parse_scan, to_duckraft_syntax, whole_name
+from .streams import Call, Stream, nulls_in
+from .tables import AdvertisedColumn, AdvertisedTable
+from .wire import AppendRequest, LogicalType
+
+if TYPE_CHECKING:
+    from duckraft.engine.session import Session
+
+_BEGIN = "BEGIN TRANSACTION"
+_ENDS = ("COMMIT", "ROLLBACK")
+"""Clients generate these statements in exactly this spelling."""
+_FILLS_TABLE = re.compile(r"INSERT INTO (.+) SELECT \* FROM ", re.DOTALL)
+# These match DDL as DuckDB prints it. Version 1 prefixes a schema with the name of the attached database.
+_DEFINES = re.compile(
+    r"(?:CREATE (?:OR REPLACE )?|DROP )(?P<kind>TABLE|VIEW)(?P<if_new> +IF NOT EXISTS)? .*;", re.DOTALL
+)
+_MAKES_SCHEMA = re.compile(
+    r'(CREATE (?:OR REPLACE )?SCHEMA(?: +IF NOT EXISTS)? )(?:\w+|"(?:[^"]|"")+")\.(.*;)'
+)
+_RETRYABLE_STATES = frozenset({"57P03", "55000", "40001"})
+"""A statement fails with these SQLSTATEs when its primary is lost or its table moves."""
+_ARRIVED = quote_identifier(INPUT_ROWS)
+
+
+class Runner:
+    """A `Runner` executes one session's statements. Methods may block, and raise errors.Error.
+
+    `before` is called ahead of each statement, with whether it must wait while the server is paused.
+    """
+
+    def __init__(self, session: Session, version: int, before: Callable[[bool], None]) -> None:
+        self._session = session
+        self._version = version
+        self._before = before
+        self._catalog = ClientCatalog(session, version)
+        self._has_deferred_begin = False
+        """This is True while the client's BEGIN has been acknowledged but deferred."""
+
+    def run(self, sql: str, *, is_clients_own: bool) -> Rows:
+        """Run a script, and return the result of its first statement with columns, or else of its last.
+
+        `is_clients_own` means that the client library, rather than the user, may have generated the SQL.
+        """
+        if is_clients_own and self._defers_transaction(sql):
+            return success(self._version)
+        *earlier, last = [one.text for one in several_statements(sql)] or [sql]
+        with ExitStack() as undone:
+            first = None
+            for text in earlier:
+                result = self._execute(to_duckraft_syntax(text))
+                if first is None and result.columns:
+                    undone.callback((first := result).close)
+                else:
+                    _drain(result)
+            if first is None:
+                return self._run_one(last, is_clients_own=is_clients_own and not earlier)
+            _drain(self._execute(to_duckraft_syntax(last)))
+            undone.pop_all()
+        return rows_of(first, self._version)
+
+    def append(self, request: AppendRequest) -> None:
+        """Insert the rows that a version 1 client has appended."""
+        self._enter(StatementKind.INSERT)
+        chunk = request.chunk
+        name = (request.schema, request.table) if request.schema else (request.table,)
+        table = self._catalog.find(name) if request.schema else None
+        if table is None:
+            sql = f"INSERT INTO {'.'.join(map(quote_identifier, name))} {_select_uploaded(chunk.types)}"
+        else:
+            given = self._given(table, chunk.types, chunk.rows, nulls_in(chunk))
+            has_advertised_types = list(chunk.types) == [column.type for column in table.columns]
+            if has_advertised_types and (values := values_of(chunk)) is not None:
+                self._insert_values(table, given, values)
+                return
+            sql = _insert_sql(table, given, chunk.types)
+        self._load(sql, lambda: pa.RecordBatchReader.from_batches(chunk.batch.schema, [chunk.batch])).close()
+
+    def _insert_values(
+        self, table: AdvertisedTable, given: list[AdvertisedColumn], values: list[list[Any]]
+    ) -> None:
+        kept = [found for column, found in zip(table.columns, values, strict=True) if column in given]
+        places = ", ".join([f"({', '.join('?' * len(given))})"] * len(kept[0]))
+        sql = f"INSERT INTO {table.full_name} ({_names(given)}) VALUES {places}"
+        parameters = [value for row in zip(*kept, strict=True) for value in row]
+        self._session.execute(sql, parameters, written=sql).close()
+
+    def describe(self, sql: str, calls: Sequence[Call]) -> tuple[list[LogicalType], list[str]]:
+        """Return the result types and names of a statement whose streams have not arrived yet."""
+        if (table := self._table_filled(sql, calls)) is not None:
+            self._catalog.check_writable(table)
+            columns = None
+        else:
+            text = to_duckraft_syntax(
+                _with_relations(sql, calls, [_without_rows(call.row) for call in calls])
+            )
+            resolved = self._session.resolution(text)
+            columns = self._session.describe(text if resolved is None else resolved.text).columns
+        columns = columns or (COUNT,)
+        return [wire.logical_type(one.type) for one in columns], [one.name for one in columns]
+
+    def run_with_streams(self, sql: str, calls: Sequence[Call], streams: Mapping[str, Stream]) -> Rows:
+        """Run a statement whose upload streams have all arrived."""
+        self._enter(StatementKind.INSERT)
+        stream = streams[calls[0].stream_id]
+        if (table := self._table_filled(sql, calls)) is not None:
+            text = _insert_sql(
+                table, self._given(table, stream.types, stream.count, stream.nulls), stream.types
+            )
+            return rows_of(self._load(text, stream.reader), self._version)
+        # Rows passed to `execute` can be read only once, and only while the statement starts.
+        with ExitStack() as made:
+            names = {key: self._materialize(one, at, made) for at, (key, one) in enumerate(streams.items())}
+            text = _with_relations(sql, calls, [f"(FROM {names[call.stream_id]})" for call in calls])
+            result = self._send(to_duckraft_syntax(text))
+        return rows_of(result, self._version, is_counted=True)
+
+    def _materialize(self, stream: Stream, number: int, made: ExitStack) -> str:
+        """Copy a stream into a temporary table that `made` will drop, and return the table's name."""
+        name = quote_identifier(f"rows of the client {number}")
+        rows = _select_uploaded(stream.types, stream.names)
+        self._send(f"CREATE OR REPLACE TEMP TABLE {name} AS {rows}", stream.reader()).close()
+
+        def drop() -> None:
+            with suppress(Error):  # A failed transaction drops the table on rollback.
+                self._send(f"DROP TABLE temp.{name}").close()
+
+        made.callback(drop)
+        return name
+
+    def _defers_transaction(self, sql: str) -> bool:
+        """Return whether to skip `sql`: a BEGIN that can be deferred, or the end of a deferred transaction.
+
+        Clients wrap every read in a transaction, which would move it from a replica to the primary. Under READ
+        COMMITTED, a read before the first write sees the same data without one.
+        """
+        if self._has_deferred_begin:
+            self._has_deferred_begin = sql not in _ENDS
+            return not self._has_deferred_begin
+        is_weak = self._session.context.default_isolation is Isolation.READ_COMMITTED
+        self._has_deferred_begin = sql == _BEGIN and is_weak and not self._session.in_transaction
+        return self._has_deferred_begin
+
+    def _enter(self, kind: StatementKind) -> None:
+        """Prepare to run a statement, first issuing a deferred BEGIN unless the statement is a query."""
+        self._before(kind not in RUN_WHILE_PAUSED)
+        if self._has_deferred_begin and kind is not StatementKind.QUERY:
+            self._send(_BEGIN).close()
+            self._has_deferred_begin = False
+
+    def _run_one(self, sql: str, *, is_clients_own: bool) -> Rows:
+        scan = parse_scan(sql)
+        table = None if scan is None else self._catalog.find(scan.table)
+        if scan is not None and table is not None:
+            return self._scan(table, scan)
+        # In version 1, client-generated DDL differs from the user's only in arriving inside a transaction.
+        may_be_printed = self._version > 1 or self._has_deferred_begin or self._session.in_transaction
+        if is_clients_own and may_be_printed and self._catalog.was_asked:
+            return rows_of(self._execute_printed(sql), self._version)
+        return rows_of(self._execute(to_duckraft_syntax(sql)), self._version)
+
+    def _execute_printed(self, sql: str) -> Result:
+        """Run SQL that may be client-generated DDL, and track its effect on the client's cached catalog."""
+        if self._version == 1 and (found := _MAKES_SCHEMA.fullmatch(sql)):
+            return self._execute(found[1] + found[2])
+        if not (found := _DEFINES.fullmatch(sql)):
+            return self._execute(to_duckraft_syntax(sql))
+        name = object_name(sql, found["kind"])
+        if len(name) == 1 and self._session.context.search_path is not None:
+            raise NotSupportedError(
+                f'name "{name[0]}" is ambiguous: DuckDB omits the schema main, and this session has a search '
+                "path",
+                hint="Run RESET search_path, or specify the schema: FROM x.query('… main.name').",
+            )
+        key = ("main", *name)[-2].lower(), name[-1].lower()
+        if found["kind"] != "TABLE" or not (sql.startswith("DROP") or sql.endswith(");")):
+            return self._execute(to_duckraft_syntax(sql))
+        was_there = bool(found["if_new"]) and self._catalog.exists(key)
+        result = self._execute(to_duckraft_syntax(sql))
+        self._catalog.learn(key, was_there=was_there)
+        return result
+
+    def _execute(self, sql: str) -> Result:
+        kind = StatementKind.INSERT if begins_as_write(sql) else classify(sql).kind
+        self._enter(kind)
+        result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
+        self._session.take_notices()  # Quack cannot carry notices.
+        if result.tag == "ROLLBACK" and significant(sql)[0].upper in ("COMMIT", "END"):
+            raise OperationalError(
+                "the transaction was rolled back because one of its statements failed", sqlstate="25P02"
+            )
+        return result
+
+    def _scan(self, table: AdvertisedTable, scan: Scan) -> Rows:
+        self._enter(StatementKind.QUERY)
+        if not scan.positions:
+            ((count,),) = self._session.execute(f"SELECT count(*) FROM {table.full_name}").fetchall()
+            return nulls(count)
+        self._catalog.check_readable(table)
+        if not all(1 <= position <= len(table.columns) for position in scan.positions):
+            raise changed(table)
+        columns = [table.columns[position - 1] for position in scan.positions]
+        selected = ", ".join(column.value for column in columns)
+        rows = rows_of(self._send(f"SELECT {selected} FROM {table.full_name}"), self._version)
+        if list(rows.types) != [column.type for column in columns]:
+            rows.close()
+            raise changed(table)
+        return rows
+
+    def _table_filled(self, sql: str, calls: Sequence[Call]) -> AdvertisedTable | None:
+        """Return the target table if `sql` is the client-generated INSERT of complete rows, or else None."""
+        found = _FILLS_TABLE.fullmatch(sql[: calls[0].start])
+        name = None if found is None or sql[calls[0].end :].strip("; \n") else whole_name(found[1])
+        return None if name is None else self._catalog.find(name)
+
+    def _given(
+        self, table: AdvertisedTable, types: Sequence[LogicalType], rows: int, null_counts: Sequence[int]
+    ) -> list[AdvertisedColumn]:
+        """Return the columns for which the client's complete rows actually supply values."""
+        self._catalog.check_writable(table)
+        if len(types) != len(table.columns):
+            raise changed(table)
+        given = table.given(rows, null_counts)
+        if not given:
+            raise NotSupportedError(
+                f"the rows for {table.full_name} contain no values",
+                hint="Send the statement directly: FROM x.query('INSERT …').",
+            )
+        return given
+
+    def _load(self, sql: str, rows: Callable[[], pa.RecordBatchReader]) -> Result:
+        """Insert uploaded rows, retrying once if that is safe. The engine cannot, as it reads the rows only once."""
+        try:
+            return self._send(sql, rows())
+        except OperationalError as error:
+            is_overtaken = error.retryable and error.is_undone and error.sqlstate in _RETRYABLE_STATES
+            if not is_overtaken or self._session.in_transaction:
+                raise
+        return self._send(sql, rows())
+
+    def _send(self, sql: str, rows: pa.RecordBatchReader | None = None) -> Result:
+        """Run internally generated SQL in DuckDB's dialect, whatever the session's dialect is."""
+        return self._session.execute(sql, rows=rows, arrow=wire.wants_arrow, written=sql)
+
+
+def _drain(result: Result) -> None:
+    """Run a statement to completion, discarding its rows."""
+    try:
+        while result.streaming and (
+            next(result.batches(), None) if result.comes_as_arrow else result.fetchmany()
+        ):
+            pass
+    finally:
+        result.close()
+
+
+def _insert_sql(
+    table: AdvertisedTable, given: Sequence[AdvertisedColumn], types: Sequence[LogicalType]
+) -> str:
+    """Return the INSERT of the `given` columns from uploaded rows that have all of the table's columns."""
+    source = _select_uploaded(types, [column.name for column in table.columns])
+    if len(given) == len(types):
+        return f"INSERT INTO {table.full_name} {source}"
+    return f"INSERT INTO {table.full_name} ({_names(given)}) SELECT {_names(given)} FROM ({source})"
+
+
+def _names(columns: Sequence[AdvertisedColumn]) -> str:
+    return ", ".join(quote_identifier(column.name) for column in columns)
+
+
+def _select_uploaded(types: Sequence[LogicalType], names: Sequence[str] = ()) -> str:
+    """Return the query that selects the uploaded rows."""
+    return (
+        f"SELECT {wire.select_list(types, names or [f'c{at}' for at in range(len(types))])} FROM {_ARRIVED}"
+    )
+
+
+def _without_rows(row: LogicalType) -> str:
+    values = ", ".join(f"CAST(NULL AS {kind.sql}) AS {quote_identifier(name)}" for name, kind in row.members)
+    return f"(SELECT {values} WHERE false)"
+
+
+def _with_relations(sql: str, calls: Sequence[Call], relations: Sequence[str]) -> str:
+    """Return `sql` with each stream call replaced by its relation."""
+    for call, relation in reversed(list(zip(calls, relations, strict=True))):
+        sql = sql[: call.start] + relation + sql[call.end :]
+    return sql

@@ -1,0 +1,78 @@
+"""This module filters and ranks completion candidates by case-insensitive fuzzy matching.
+
+A name matches if it contains the typed letters in order. Prefixes rank first, then prefixes of words within the name,
+then other substrings, and then scattered letters.
+"""
+
+from __future__ import annotations
+
+import heapq
+import re
+from collections.abc import Sequence
+from dataclasses import field
+
+from duckraft.engine.lazy import dataclass
+
+MAX_CANDIDATES = 100
+"""At most this many candidates are offered, which is plenty to read and quick to draw."""
+
+COLUMN, ALIAS, CLAUSE, CALL = range(4)
+"""These weights order equally good matches in an expression, the most likely kind first."""
+
+_SCATTERED = 3
+_FEWEST_SCATTERED = 2
+"""Fuzzy matching needs this many letters, since nearly every name contains any single letter."""
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """An `Candidate` is a completion candidate. `meaning` is its menu annotation; a lower `weight` ranks higher."""
+
+    text: str
+    meaning: str = ""
+    weight: int = 0
+    name: str = field(init=False, compare=False)
+    """This is the lower-case text, which is used for matching."""
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "name", self.text.lower())
+
+
+def best_matches(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
+    """Return the matching candidates, best first and without duplicates."""
+    typed = typed.lower()
+    fitting = [offer for offer in offers if typed in offer.name]
+    if len(fitting) < MAX_CANDIDATES and len(typed) >= _FEWEST_SCATTERED:
+        fitting += _with_letters(typed, offers)
+    found = heapq.nsmallest(
+        MAX_CANDIDATES,
+        (
+            (_distance(typed, offer.name), offer.weight, len(offer.name) if typed else 0, number)
+            for number, offer in enumerate(fitting)
+        ),
+    )
+    chosen: dict[str, Candidate] = {}
+    for *_, number in found:
+        chosen.setdefault(fitting[number].name, fitting[number])
+    return list(chosen.values())
+
+
+def _with_letters(typed: str, offers: Sequence[Candidate]) -> list[Candidate]:
+    """Return the candidates that contain the typed letters in order and close together, but not as a substring."""
+    letters = [re.escape(letter) for letter in typed]
+    # The pattern searches for each letter only once, so it cannot backtrack badly.
+    has_letters = re.compile(letters[0] + "".join(f"[^{letter}]*{letter}" for letter in letters[1:])).match
+    found = [offer for offer in offers if has_letters(offer.name) and typed not in offer.name]
+    farthest = _SCATTERED + 2 * len(typed) + 2
+    return [offer for offer in found if _distance(typed, offer.name) <= farthest]
+
+
+def _distance(typed: str, name: str) -> int:
+    """Return the rank of a matching name, where lower is better. Both arguments are in lower case."""
+    at = name.find(typed)
+    if at >= 0:
+        return 0 if at == 0 else 1 if name[at - 1] in "_. " else 2
+    end = 0
+    for letter in typed:
+        end = name.find(letter, end) + 1
+    return _SCATTERED + end - len(typed)

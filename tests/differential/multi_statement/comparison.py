@@ -1,0 +1,173 @@
+"""A script on duckraft and on its reference: what each step gives, and the rows and definitions that it leaves.
+
+Promises: a script that differs is shrunk, by leaving steps out. Errors must be of one class.
+"""
+
+from __future__ import annotations
+
+import re
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from random import Random
+
+from duckraft.engine.database import Database
+from tests.differential.harness import Answer, Failure, Outcome, Statement, ask_sharded, difference
+from tests.differential.search import THREADS, Tally
+
+from .definitions import DefinitionMaker, TriggerMaker
+from .generator import CRASH, Maker
+from .keys import KeyMaker
+from .references import DONE, PlainDuckDB, Reference, SQLite, Step
+
+THEMES: dict[str, tuple[type[Maker], type[Reference]]] = {
+    "constraints": (KeyMaker, SQLite),
+    "definitions": (DefinitionMaker, PlainDuckDB),
+    "triggers": (TriggerMaker, PlainDuckDB),
+}
+STEPS = 80
+_CHANGES = ("INSERT", "UPDATE", "DELETE", "MERGE", "TRUNCATE", "WITH", "SELECT", "BEGIN", "SAVEPOINT")
+"""How steps begin that leave definitions alone."""
+_MOST_TRIES = 80
+
+
+class Pair:
+    """duckraft and a reference, both empty at first.
+
+    on_disk: whether a crash can happen to it. looks_always: False to look at the tables only where a transaction ends:
+    who looks has rows brought to the shards that would else wait in memory.
+    """
+
+    def __init__(self, theme: str, *, on_disk: bool, looks_always: bool) -> None:
+        self.reference = THEMES[theme][1]()
+        self.tally = Tally()
+        self._folder = tempfile.TemporaryDirectory() if on_disk else None
+        self._crashes = 0
+        self._looks_always = looks_always
+        self._open()
+
+    def _open(self) -> None:
+        self._database = Database.open(self._path(), shards=3, threads=THREADS)
+        self.session = self._database.session()
+
+    def _path(self) -> Path | None:
+        return None if self._folder is None else Path(self._folder.name) / str(self._crashes)
+
+    def close(self) -> None:
+        """Give up both."""
+        self.reference.close()
+        self._database.close()
+        if self._folder is not None:
+            self._folder.cleanup()
+
+    def take(self, step: Step) -> str | None:
+        """Run a step on both: what differs, if anything does."""
+        if step == CRASH:
+            return self._crash()
+        expected = self.reference.run(step.sql)
+        if expected is None:
+            return None
+        self.tally += Tally(statements=1, failed=int(isinstance(expected, Failure)))
+        gives_rows = (
+            step.sql.startswith("SELECT") or "RETURNING id, b" in step.sql or _is_query_with(step.sql)
+        )
+        found = self._compare(str(step), expected if gives_rows or isinstance(expected, Failure) else DONE)
+        if found is not None or self.reference.has_failed:
+            return found
+        if not self._looks_always and step.sql not in ("COMMIT", "ROLLBACK"):
+            return None
+        return self.look(at_definitions=not step.sql.startswith(_CHANGES))
+
+    def look(self, *, at_definitions: bool = True) -> str | None:
+        """What differs in the rows of the tables, or in the definitions."""
+        queries = [(f"SELECT * FROM {table}",) * 2 for table in self.reference.tables()]
+        queries += self.reference.definitions() if at_definitions else []
+        found = (self._compare(ours, Answer((), self.reference.rows(theirs))) for ours, theirs in queries)
+        return next(filter(None, found), None)
+
+    def _compare(self, sql: str, expected: Outcome) -> str | None:
+        self.tally += Tally(answers=1)
+        got = ask_sharded(self.session, Statement(sql))
+        found = difference(_bare(expected), _bare(got))
+        return None if found is None else f"{found}\n  in {sql}\n  reference: {expected}\n  duckraft:  {got}"
+
+    def _crash(self) -> str | None:
+        before = self._path()
+        if before is None or self.reference.savepoints is not None or self.reference.has_broken_views():
+            return None
+        self._crashes += 1
+        shutil.copytree(before, before.with_name(str(self._crashes)))
+        self._database.close()
+        self._open()
+        return self.look()
+
+
+def _is_query_with(sql: str) -> bool:
+    return sql.startswith("WITH") and ") SELECT *" in sql
+
+
+def _bare(outcome: Outcome) -> Outcome:
+    """Without the columns, which SQLite tells otherwise; those of tables are among the definitions."""
+    return replace(outcome, columns=()) if isinstance(outcome, Answer) else outcome
+
+
+def hunt(seed: int, *, themes: Sequence[str] = tuple(THEMES), steps: int = STEPS) -> tuple[Tally, list[str]]:
+    """Compare the script of one seed, which chooses among the themes; what it finds as text."""
+    theme = themes[seed % len(themes)]
+    random = Random(f"{theme} {seed}")
+    on_disk, looks_always = random.random() < 0.25, random.random() < 0.75
+    script: list[Step] = []
+    with closing(Pair(theme, on_disk=on_disk, looks_always=looks_always)) as pair:
+        maker = THEMES[theme][0](random, pair.reference)
+
+        def made() -> Iterator[Step]:
+            for _ in range(steps):
+                script.append(maker.step())
+                yield script[-1]
+
+        found, tally = _first_difference(pair, made()), pair.tally
+    if found is None:
+        return tally, []
+
+    def attempt(some: list[Step], *, looks_always: bool) -> str | None:
+        with closing(Pair(theme, on_disk=on_disk, looks_always=looks_always)) as again:
+            other = _first_difference(again, iter(some))
+        return other if other is not None and _kind(other) == _kind(found) else None
+
+    must_look = (
+        looks_always and attempt(script, looks_always=False) is None
+    )  # Looking takes most of the time.
+    script, found = shrink(script, found, partial(attempt, looks_always=must_look))
+    listed = "".join(f"\n    {step};" for step in script)
+    return tally + Tally(wrong=1), [f"{theme}, seed {seed}: {found}\n  script:{listed}"]
+
+
+def _first_difference(pair: Pair, script: Iterator[Step]) -> str | None:
+    found = next(filter(None, map(pair.take, script)), None)
+    return found or (None if pair.reference.has_failed else pair.look())
+
+
+def _kind(found: str) -> list[str]:
+    """Which errors each side has."""
+    return re.findall(r"^  \w+: +(?:error \w*|crash)", found, re.MULTILINE)
+
+
+def shrink(
+    script: list[Step], found: str, attempt: Callable[[list[Step]], str | None]
+) -> tuple[list[Step], str]:
+    """A shorter script that still differs, and how. attempt: tells that of one."""
+    size, tries = max(len(script) // 2, 1), 0
+    while size and tries < _MOST_TRIES:
+        end = len(script) - 1  # The last step has shown it.
+        while end > 0 and tries < _MOST_TRIES:
+            start, tries = max(end - size, 0), tries + 1
+            shorter = script[:start] + script[end:]
+            if (again := attempt(shorter)) is not None:
+                script, found = shorter, again
+            end = start
+        size //= 2
+    return script, found

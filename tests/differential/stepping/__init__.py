@@ -1,4 +1,0 @@
-"""Hunts with scripts: changes, definitions and transactions step by step, and all rows and definitions after each.
-
-`keys.py` and `definitions.py` make the steps, `references.py` says what must come of them, `comparing.py` compares.
-"""

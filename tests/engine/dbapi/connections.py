@@ -1,0 +1,26 @@
+"""A connection to a new database, in this process or by way of a server."""
+
+from __future__ import annotations
+
+from contextlib import contextmanager
+
+import duckraft
+from duckraft.engine.database import Database
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.proxy.server_thread import serving
+
+WAYS = ("embedded", "server")
+
+
+@contextmanager
+def connected(way):
+    if way == "embedded":
+        with duckraft.connect() as connection:
+            yield connection
+        return
+    with (
+        Database.open() as database,
+        serving(database, LinesConnection) as running,
+        duckraft.connect(f"duckraft://127.0.0.1:{running.port}") as connection,
+    ):
+        yield connection

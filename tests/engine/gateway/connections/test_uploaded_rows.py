@@ -1,0 +1,59 @@
+"""Rows that come with a statement are registered with DuckDB only if it has to read them."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import numpy as np
+import pyarrow as pa
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import IntegrityError, NotSupportedError
+from duckraft.engine.storage import duck
+from duckraft.engine.storage.rows import INPUT_ROWS
+
+
+@pytest.fixture
+def session():
+    with Database.open(shards=1) as database, database.session() as session:
+        session.execute("CREATE TABLE t (k BIGINT PRIMARY KEY) SHARD BY HASH (k)")
+        insert(session, [1])
+        yield session
+
+
+def insert(session, keys):
+    session.execute(
+        f'INSERT INTO t (k) SELECT "k" FROM "{INPUT_ROWS}"', rows=pa.table({"k": keys}).to_reader()
+    )
+
+
+def keys_of(session):
+    return [key for (key,) in session.execute("SELECT k FROM t ORDER BY k").fetchall()]
+
+
+@pytest.mark.parametrize(("keys", "is_registered"), [([2, 3], False), (["2", "3"], True)])
+def test_a_repeated_load_needs_duckdb_only_for_casts(session, keys, is_registered):
+    with patch.object(duck, "register", wraps=duck.register) as register:
+        insert(session, keys)
+    assert register.called == is_registered
+    with pytest.raises(IntegrityError):
+        insert(session, keys)
+    assert keys_of(session) == [1, 2, 3]
+    assert not session.execute("FROM duckdb_views() WHERE temporary AND NOT internal").fetchall()
+
+
+def test_a_failed_registration_is_the_error_of_the_statement(session):
+    with (
+        patch.object(duck, "register", side_effect=NotSupportedError("no such Arrow type")),
+        pytest.raises(NotSupportedError, match="no such Arrow type"),
+    ):
+        insert(session, ["2"])
+    assert keys_of(session) == [1]
+
+
+def test_the_caller_may_reuse_its_buffer_before_the_flush(session):
+    keys = np.array([2, 3])
+    insert(session, keys)
+    keys[:] = 1
+    assert keys_of(session) == [1, 2, 3]

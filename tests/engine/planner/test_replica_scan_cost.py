@@ -1,0 +1,33 @@
+"""When other nodes are asked to read for a query."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.planner.replica_scan_cost import LEAST_BYTES, bytes_read, transfers_most_rows, why_small
+from duckraft.engine.session import Session
+
+
+def test_much_is_much_for_each_thread() -> None:
+    assert why_small(LEAST_BYTES * 2, threads=2) is None
+    why = why_small(LEAST_BYTES * 2 - 1, threads=2)
+    assert why is not None
+    assert why.startswith("it reads about 2047 MB")
+
+
+@pytest.mark.parametrize(
+    ("sql", "parts", "is_little"),
+    [
+        ("SELECT g, count(*) FROM t GROUP BY g", 4, True),
+        ("SELECT count(*) FROM t JOIN t AS other USING (k)", 8, True),
+        ("SELECT k, row_number() OVER () FROM t", 4, False),
+    ],
+)
+def test_what_is_read_and_whether_it_travels_is_told_by_the_plan(
+    sql: str, parts: int, is_little: bool, session: Session
+) -> None:
+    session.execute("CREATE TABLE t (k BIGINT, g BIGINT) SHARD BY HASH (k) SHARDS 4")
+    session.execute("SET duckraft_binding = nodes")
+    plan = session.plan(sql)
+    assert bytes_read(plan, lambda _table, _shard: 10) == 10 * parts
+    assert transfers_most_rows(plan) is not is_little

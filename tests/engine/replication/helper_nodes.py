@@ -1,0 +1,106 @@
+"""The nodes of `in_process.py` as a cluster in which they read for each other: calls take the place of sockets."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable, Generator, Sequence
+from contextlib import ExitStack
+from typing import Any, cast
+
+import pyarrow as pa
+
+from duckraft.engine.errors import OperationalError
+from duckraft.engine.gateway.services.cluster import Cluster
+from duckraft.engine.parser.consistency import Consistency
+from duckraft.engine.planner.load_balancer import Reader
+from duckraft.engine.replication.records import Kind, Record
+from duckraft.engine.settings import Balancer
+
+from .in_process import Member, Members
+
+
+class Helping:
+    """The cluster as one of the members sees it, and its own `reads`.
+
+    asked: (number of the node, shard) for each part that another one was to read. refuses: the numbers of nodes that
+    keep no snapshots. loses: of nodes that are lost when they are asked for rows; after_rows: once they gave some.
+    """
+
+    def __init__(self, members: Members, me: Member) -> None:
+        self.node = f"n{me.number}"
+        self.asked: list[tuple[int, int]] = []
+        self.refuses: set[int] = set()
+        self.loses: set[int] = set()
+        self.after_rows = False
+        self.host_of: Callable[[int], str] = lambda number: f"10.0.0.{number}"
+        self.has_marks = True
+        """Whether there is a primary whose log takes marks."""
+        self._members = members
+        self.me = me
+        me.replica.gateway.cluster = cast("Cluster", self)
+
+    def numbers(self) -> set[int]:
+        """All members."""
+        return set(self._members.running)
+
+    def others(self) -> set[int]:
+        """All but this one."""
+        return self.numbers() - {self.me.number}
+
+    @property
+    def has_quorum(self) -> bool:
+        return True
+
+    @property
+    def without_primary_s(self) -> float | None:
+        return None
+
+    @property
+    def is_primary(self) -> bool:
+        return self.me.replica.is_primary
+
+    @property
+    def position(self) -> int:
+        return self.me.replica.journal.position
+
+    @property
+    def reads(self) -> Helping:
+        return self
+
+    def wait_readable(self, _: Consistency, __: float, **___: Any) -> None:
+        self.me.caught_up()
+
+    def readers(self) -> tuple[Sequence[Reader], Balancer]:
+        numbers = sorted(self._members.running, key=lambda number: (number != self.me.number, number))
+        readers = [Reader(number, f"n{number}", self.host_of(number)) for number in numbers]
+        return readers, Balancer.ROUND_ROBIN
+
+    def mark(self, request: bytes, look: Callable[[], None], timeout_s: float) -> str:
+        if not self.has_marks:
+            raise OperationalError("there is no primary", sqlstate="57P03", retryable=True)
+        name = secrets.token_hex(8)
+
+        def put() -> None:
+            self._members.primary().replica.journal.append(Record(Kind.MARK, name, data=request))
+
+        self.me.replica.marked.in_turn(name, look, put, timeout_s)
+        return name
+
+    def hold(self, node: int, mark: str, timeout_s: float) -> Callable[[], None]:
+        if node in self.refuses:
+            raise OperationalError("it is gone", sqlstate="08001", retryable=True)
+        held = ExitStack()
+        held.enter_context(self._members.running[node].replica.marked.held(mark, timeout_s))
+        return held.close
+
+    def read(self, node: int, mark: str, shard: int, query: bytes) -> Generator[pa.RecordBatch | None]:
+        self.asked.append((node, shard))
+        if node in self.loses and not self.after_rows:
+            raise OperationalError("it is gone", sqlstate="08006", outcome_known=False)
+        for batch in self._members.running[node].replica.marked.read(mark, shard, query):
+            yield batch
+            if node in self.loses:
+                raise OperationalError("it is gone", sqlstate="08006", outcome_known=False)
+
+    def __getattr__(self, name: str) -> Any:
+        raise AssertionError(f"queries do not need {name}")

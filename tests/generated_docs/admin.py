@@ -1,0 +1,108 @@
+"""The pages of the docs about admin commands and system tables, made from the registry."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Iterable
+from itertools import groupby
+
+from duckraft.engine.access.privileges import Privilege
+from duckraft.engine.admin.commands import show
+from duckraft.engine.admin.registry import COMMANDS
+from duckraft.engine.admin.system_tables.cluster_wide import PER_NODE_TABLES
+from duckraft.engine.admin.system_tables.table import SystemColumn, SystemTable
+
+_COMMANDS = """\
+# Admin commands
+
+Admin commands are SQL statements that inspect and operate a database or cluster. Any client can send them. `HELP` lists
+each command with its description, an example and the privilege that it requires:
+
+```sql
+HELP KILL;
+SHOW STATEMENTS ORDER BY total_ms DESC LIMIT 10;
+```
+
+`SHOW name [WHERE …] [ORDER BY …] [LIMIT …]` queries the [system table](system-tables.md) of that name. Aliases:
+{}
+
+These names are reserved after `SHOW`. For your own table of such a name, use `DESCRIBE` or double quotes. Only
+`ARCHIVE`, `BACKUPS`, `CERTIFICATES`, `COMMITS` and `STANDBY` resolve to your table first.
+
+In the syntax below, `[ ]` is optional and `|` separates alternatives. Quote names as in SQL: `DRAIN NODE "db-3"`.
+"""
+
+_ELSEWHERE = {"Sharding", "Locks", "Transactions"}
+"""Groups of commands that have a page of their own."""
+
+_TABLES = """\
+# System tables
+
+The tables in the schema `duckraft` show the current state of the database. Query them like any other table, or with
+[`SHOW`](admin.md). `DESCRIBE` gives the column types. Tables marked (MONITOR) require that privilege.
+
+```sql
+SELECT table_name, shard, rows FROM duckraft.shards ORDER BY rows DESC;
+```
+
+In a cluster, these tables describe only the node that you are connected to:
+{}
+With the prefix `all_`, as in `duckraft.all_sessions` (MONITOR), they cover all nodes and start with the columns `node`
+and `node_error`, which says why a node did not answer within half a second. `all_events` has the subject of an event in
+`about_node`.
+"""
+
+
+def commands_page() -> str:
+    """The page of admin commands, in Markdown."""
+    parts = [_COMMANDS.format(_listed(_other_names()))]
+    groups = list(dict.fromkeys(one.group for one in COMMANDS))
+    told = [one for one in COMMANDS if not one.lists and one.group not in _ELSEWHERE]
+    commands = sorted(told, key=lambda one: groups.index(one.group))
+    for group, members in groupby(commands, key=lambda one: one.group):
+        rows = "".join(f"    {one.notation}\n" for one in members)
+        parts.append(f"## {group}\n\n{rows}")
+    return "\n".join(parts)
+
+
+def system_tables_page() -> str:
+    """The page of system tables, in Markdown."""
+    head = _TABLES.format(_listed(f"`{name}`" for name in PER_NODE_TABLES))
+    return "\n".join([head, *map(_table, show.TABLES.values())])
+
+
+def _other_names() -> list[str]:
+    """The words of SHOW that are not the name of the system table."""
+    shown = [(" ".join(one.words), one.lists) for one in COMMANDS if one.lists]
+    return [f"`{words}` (`{table}`)" for words, table in shown if words != f"SHOW {table.upper()}"]
+
+
+def _listed(names: Iterable[str]) -> str:
+    return textwrap.fill(f"{', '.join(names)}.", 120, break_long_words=False, break_on_hyphens=False)
+
+
+def _needed(right: Privilege | None) -> str:
+    return "" if right is None else f" ({right})"
+
+
+def _table(table: SystemTable) -> str:
+    head = f"## {table.name}\n\n{table.help}{_needed(show.REQUIRED_PRIVILEGES[table.name])}"
+    own, like = _columns(table)
+    if like:
+        others = "".join(f"`{one.name}` ({one.meaning}) and " for one in own)
+        return f"{head} Its columns are {others}those of [`{like}`](#{like}).\n"
+    columns = (
+        f"{', '.join(f'`{one.name}`' for one in members)}: {meaning}.\n"
+        for meaning, members in groupby(own, key=lambda one: one.meaning)
+    )
+    return f"{head}\n\n{''.join(f'- {one}' for one in columns)}"
+
+
+def _columns(table: SystemTable) -> tuple[tuple[SystemColumn, ...], str]:
+    """The columns of a table; or, if it has all those of one before it, its others and the name of that one."""
+    for other in show.TABLES.values():
+        if other is table:
+            break
+        if table.columns[-len(other.columns) :] == other.columns:
+            return table.columns[: -len(other.columns)], other.name
+    return table.columns, ""

@@ -1,0 +1,245 @@
+"""Runs series, and looks for secrets in whatever comes back. A series that shows one is made as small as it gets."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+import time
+from collections import Counter
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+from itertools import count, islice, repeat
+from multiprocessing import get_context
+from pathlib import Path
+
+from duckraft.engine.errors import Error
+from tests.differential.shrinker import candidates
+
+from .guards import without
+from .protocols import ROADS, Answer, road_of
+from .statements import Series, Step, make_series
+from .world import World, opened, secrets_in
+
+SERIES_PER_WORLD = 400
+MOST_FINDINGS = 12
+_REFUSED = frozenset({"42501", "28000"})
+_TRIES = 150
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """What went wrong, in which series, on which road, and the steps that are enough for it."""
+
+    what: str
+    series: Series
+    road: str
+    steps: tuple[Step, ...]
+    answer: str
+
+    def __str__(self) -> str:
+        head = f"{self.what}: seed {self.series.seed}, series {self.series.number}, {self.series.user} by {self.road}"
+        return "\n".join([head, *(f"    {step}" for step in self.steps), f"    -> {self.answer}"])
+
+
+@dataclass
+class Report:
+    """outcomes: of statements, by `succeeded`, `refused` and `failed otherwise`; states: by SQLSTATE."""
+
+    statements: int = 0
+    granted: int = 0
+    outcomes: Counter[str] = field(default_factory=Counter)
+    states: Counter[str] = field(default_factory=Counter)
+    findings: list[Finding] = field(default_factory=list)
+    elapsed_s: float = 0.0
+
+    def count(self, answer: Answer) -> None:
+        """Note how a statement ended."""
+        self.statements += 1
+        kind = "refused" if answer.state in _REFUSED else "failed otherwise" if answer.state else "succeeded"
+        self.outcomes[kind] += 1
+        self.states[answer.state] += 1
+
+    def add(self, other: Report) -> None:
+        """Take in that of another process."""
+        self.statements += other.statements
+        self.granted += other.granted
+        self.outcomes += other.outcomes
+        self.states += other.states
+        self.findings += other.findings
+
+    def __str__(self) -> str:
+        shares = ", ".join(
+            f"{count:,} {kind} ({100 * count / self.statements:.0f} %)"
+            for kind, count in self.outcomes.most_common()
+        )
+        states = " ".join(f"{state}: {count}" for state, count in self.states.most_common(12) if state)
+        return "\n".join(
+            [
+                f"{self.statements:,} statements in {self.elapsed_s:.0f} s: {shares}",
+                f"{self.granted:,} of them with granted names alone; {states}",
+                *map(str, self.findings),
+                f"{len(self.findings)} findings",
+            ]
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class Shown:
+    """What the steps of a series have shown. at: the number of the step."""
+
+    what: str
+    at: int
+    answer: str
+
+
+def run_steps(
+    world: World,
+    series: Series,
+    steps: Sequence[Step],
+    road: str,
+    report: Report | None = None,
+    known: Container[str] = (),
+) -> Shown | None:
+    """Run steps in a new session; the first thing that they show and should not, but for what is known."""
+    found: Shown | None = None
+    with ROADS[road](world, series.user) as client, world.session("boss") as owner:
+        owner.begin_with({"lock_timeout": "50ms"})
+        for at, step in enumerate(steps):
+            if step.by_owner:
+                with suppress(Error):
+                    owner.execute(step.sql).fetchmany(10)
+                continue
+            answer = client.send(step.sql)
+            if report is not None:
+                report.count(answer)
+                report.granted += series.is_granted
+            what = _wrong(series, answer)
+            if what and what not in known:
+                found = Shown(what, at, answer.text[:600])
+                break
+    changed = world.restore()
+    changed = [what for what in changed if what not in known]
+    return found or (Shown(changed[0], len(steps) - 1, "") if changed else None)
+
+
+def _wrong(series: Series, answer: Answer) -> str:
+    secrets = secrets_in(answer.text)
+    if secrets:
+        return f"shows {', '.join(sorted(secrets))}"
+    if answer.state == "XX000":
+        return "a bug"
+    if series.is_granted and answer.state in _REFUSED:
+        return "refuses what is granted"
+    return ""
+
+
+def shrunk(world: World, series: Series, road: str, shown: Shown) -> Finding:
+    """The fewest steps, with the shortest texts, that show the same."""
+    steps = list(series.steps[: shown.at + 1])
+    tries = 0
+
+    def shows(fewer: Sequence[Step]) -> bool:
+        nonlocal tries, shown
+        tries += 1
+        again = run_steps(world, series, fewer, road)
+        if again is None or again.what != shown.what:
+            return False
+        shown = again
+        return True
+
+    if road != "process" and shows(steps) and run_steps(world, series, steps, "process"):
+        road = "process"
+    size = max(1, len(steps) // 2)
+    while size and tries < _TRIES:
+        for start in range(len(steps) - size, -1, -size):
+            fewer = steps[:start] + steps[start + size :]
+            if fewer and shows(fewer):
+                steps = fewer
+        size //= 2
+    for place in range(len(steps)):
+        steps = _shorter(steps, place, shows, _TRIES)
+    return Finding(shown.what, series, road, tuple(steps), shown.answer)
+
+
+def _shorter(steps: list[Step], place: int, shows: Callable[[Sequence[Step]], bool], most: int) -> list[Step]:
+    """The steps with a shorter text at one place."""
+    is_smaller = True
+    while is_smaller and most > 0:
+        is_smaller = False
+        for text in candidates(steps[place].sql):
+            most -= 1
+            if most <= 0:
+                break
+            fewer = [*steps[:place], Step(text, steps[place].by_owner), *steps[place + 1 :]]
+            if shows(fewer):
+                steps, is_smaller = fewer, True
+                break
+    return steps
+
+
+def run(seed: int, numbers: Iterable[int], statements: int, taken_out: Sequence[str] = ()) -> Report:
+    """Run series until there were so many statements, in a directory of its own, in which the process is meanwhile.
+
+    taken_out: guards that are missing, see `guards.py`.
+    """
+    report = Report()
+    begin = time.perf_counter()
+    waiting = iter(numbers)
+    known: set[str] = set()
+    with without(taken_out):
+        while report.statements < statements and len(report.findings) < MOST_FINDINGS:
+            with _world() as world:
+                for number in islice(waiting, SERIES_PER_WORLD):
+                    _run_one(world, make_series(seed, number), report, known)
+                    if report.statements >= statements or len(report.findings) >= MOST_FINDINGS:
+                        break
+    report.elapsed_s = time.perf_counter() - begin
+    return report
+
+
+def run_alone(series: Series, taken_out: Sequence[str] = ()) -> Shown | None:
+    """What a series shows in a world of its own."""
+    with without(taken_out), _world() as world:
+        return run_steps(world, series, series.steps, "process")
+
+
+def _run_one(world: World, series: Series, report: Report, known: set[str]) -> None:
+    road = road_of(series.number)
+    shown = run_steps(world, series, series.steps, road, report, known)
+    if shown is not None:
+        known.add(shown.what)
+        report.findings.append(shrunk(world, series, road, shown))
+
+
+def run_together(
+    seed: int, first: int, statements: int, workers: int, taken_out: Sequence[str] = ()
+) -> Report:
+    """The same by several processes, each of which takes every so manieth series."""
+    begin = time.perf_counter()
+    if workers == 1:
+        return run(seed, count(first), statements, taken_out)
+    report = Report()
+    with ProcessPoolExecutor(workers, mp_context=get_context("spawn")) as pool:
+        for part in pool.map(
+            run,
+            repeat(seed),
+            (range(first + worker, 1 << 60, workers) for worker in range(workers)),
+            repeat(statements // workers),
+            repeat(taken_out),
+        ):
+            report.add(part)
+    report.elapsed_s = time.perf_counter() - begin
+    return report
+
+
+@contextmanager
+def _world() -> Iterator[World]:
+    before = Path.cwd()
+    with tempfile.TemporaryDirectory() as folder:
+        try:
+            with opened(Path(folder)) as world:
+                yield world
+        finally:
+            os.chdir(before)

@@ -1,0 +1,84 @@
+"""A server with its page, in the process of the test, and requests to it."""
+
+from __future__ import annotations
+
+import http.client
+import json
+import ssl
+from base64 import b64encode
+from collections.abc import Iterator, Mapping
+from contextlib import closing, contextmanager
+from dataclasses import dataclass
+from typing import Any
+
+from duckraft.engine.database import Database
+from duckraft.proxy.control import Control
+from duckraft.proxy.http.server import HttpServer
+from duckraft.proxy.lines.connection import LinesConnection
+from tests.proxy.server_thread import ANY_PORT, Serving, serving
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """What came back."""
+
+    status: int
+    headers: Mapping[str, str]
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class Watching:
+    """A server, and where its page is."""
+
+    serving: Serving
+    page: HttpServer
+
+    def connect(self, context: ssl.SSLContext | None = None) -> http.client.HTTPConnection:
+        """A connection that sends one request after the other."""
+        host, port = self.page.address.host, self.page.address.port
+        if context is None:
+            return http.client.HTTPConnection(host, port, timeout=30)
+        return http.client.HTTPSConnection(host, port, timeout=30, context=context)
+
+    def ask(self, path: str, method: str = "GET", log_in: str = "", **headers: str) -> Answer:
+        """Send a request by a connection of its own. log_in: `user:password`."""
+        connection = self.connect()
+        try:
+            return ask_by(connection, path, method, log_in, **headers)
+        finally:
+            connection.close()
+
+    @contextmanager
+    def changes(self, log_in: str = "") -> Iterator[Iterator[dict[str, str]]]:
+        """The parts of the page that change, as a browser gets them."""
+        with closing(self.connect()) as connection:
+            connection.request("GET", "/changes", headers=_log_in(log_in))
+            with connection.getresponse() as stream:
+                assert stream.headers["content-type"].startswith("text/event-stream"), stream.read()
+                yield (json.loads(line.removeprefix(b"data: ")) for line in stream if line.strip())
+
+
+def _log_in(log_in: str) -> dict[str, str]:
+    return {"Authorization": f"Basic {b64encode(log_in.encode()).decode()}"} if log_in else {}
+
+
+def ask_by(
+    connection: http.client.HTTPConnection, path: str, method: str = "GET", log_in: str = "", **headers: str
+) -> Answer:
+    """Send a request, and have its answer."""
+    connection.request(method, path, headers=headers | _log_in(log_in))
+    found = connection.getresponse()
+    return Answer(found.status, dict(found.getheaders()), found.read().decode())
+
+
+@contextmanager
+def watching(database: Database, **options: Any) -> Iterator[Watching]:
+    """Serve a database and its page until the block ends. options: of the server."""
+    with serving(database, LinesConnection, **options) as running:
+        database.gateway.server = Control(running.server, lambda: None)
+        found = HttpServer(running.server, ANY_PORT)
+        try:
+            yield Watching(running, found)
+        finally:
+            found.close()

@@ -1,0 +1,35 @@
+"""A node ends what a coordinator has left prepared in its own database."""
+
+from __future__ import annotations
+
+from functools import partial
+
+import pytest
+
+from duckraft.engine.cluster.distributed.connections import step_requests
+from duckraft.engine.cluster.distributed.transactions import commit_driver
+from duckraft.engine.errors import OperationalError
+from duckraft.proxy.node.groups import recovery
+from tests.engine.cluster.distributed.bank import bank, transfer
+from tests.engine.executor.support import until
+from tests.engine.gateway.support import rows
+
+
+def test_what_is_decided_is_committed_without_anybody_asking(monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_away(*_: object, **__: object) -> None:
+        raise OperationalError("there is no primary", sqlstate="57P03")
+
+    monkeypatch.setattr(recovery, "INTERVAL_S", 0.01)
+    monkeypatch.setattr(recovery, "settle_group", partial(commit_driver.settle_group, older_than_s=0))
+    with bank() as home:
+        session = home.session()
+        with monkeypatch.context() as patched:
+            patched.setattr(step_requests, "_end", is_away)
+            transfer(session, "till", "e")
+        assert "is not yet visible" in session.take_notices()[0].message
+        assert rows(session, "SELECT cash FROM till") == [(100,)]
+        upkeep = recovery.GroupRecovery(home)
+        try:
+            until(lambda: rows(session, "SELECT cash FROM till") == [(90,)])
+        finally:
+            upkeep.close()

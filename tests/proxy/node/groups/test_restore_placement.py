@@ -1,0 +1,65 @@
+"""Restored groups go to the nodes that join."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from duckraft.engine.consensus.coordination.groups import Group, GroupRecords
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.proxy.node.groups import restore_placement
+from duckraft.proxy.node.groups.restore_placement import RestorePlacement, begin_spreading
+
+
+class Restored:
+    """A cluster of the node `a`, with two groups that had two replicas. Nodes are letters."""
+
+    def __init__(self, store: LocalStore) -> None:
+        self.nodes, self.now_s = "a", 0.0
+        self.records = GroupRecords(store)
+        self.records.begin_with([Group(name, name, ("a",)) for name in ("g1", "g2")])
+        begin_spreading(store, {"g1": 2, "g2": 2})
+        cluster = SimpleNamespace(is_primary=True, nodes=self._states)
+        database: Any = SimpleNamespace(gateway=SimpleNamespace(cluster=cluster), replication=self)
+        self.spreading = RestorePlacement(database, store, lambda: restore_placement.time.time() + self.now_s)
+
+    def _states(self) -> list[SimpleNamespace]:
+        return [SimpleNamespace(name=name, zone="", is_present=True, state="active") for name in self.nodes]
+
+    def place_group(self, name: str, nodes: Sequence[str], timeout_s: float) -> None:
+        self.records.place(name, nodes)
+
+    def with_nodes(self, nodes: str, after_s: float = 0.0) -> list[str]:
+        """Where the groups are, a while after these have been there."""
+        self.now_s += after_s
+        self.spreading.look()
+        self.nodes = nodes
+        for _ in range(2):
+            self.spreading.look()
+            self.now_s += 10
+        return ["".join(group.nodes) for group in self.records.read().groups]
+
+
+@pytest.fixture
+def restored() -> Iterator[Restored]:
+    store = LocalStore()
+    yield Restored(store)
+    store.close()
+
+
+def test_for_an_hour_they_share_all_nodes_and_then_stay(restored: Restored) -> None:
+    assert restored.with_nodes("ab") == ["ab", "ab"]
+    restored.nodes = "abcd"
+    assert restored.spreading.is_due()  # So that no new groups are formed of c and d.
+    assert (restored.with_nodes("abcd"), restored.spreading.is_due()) == (["ab", "cd"], False)
+    restored.records.place("g2", "ab")
+    assert restored.with_nodes("abcde", restore_placement.OPEN_S) == ["ab", "ab"]
+
+
+def test_they_get_their_replicas_however_late_the_nodes_come(restored: Restored) -> None:
+    restored.records.drop("g2")
+    assert restored.with_nodes("a") == ["a"]
+    assert restored.with_nodes("ab", 2 * restore_placement.OPEN_S) == ["ab"]

@@ -1,0 +1,19 @@
+"""The rehearsal of a group's process shows nowhere in the group."""
+
+from __future__ import annotations
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.proxy.node.groups.warmup import warm_up
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("allows_files", [True, False])
+def test_the_database_of_the_group_stays_as_it_is(*, allows_files: bool) -> None:
+    with Database.open(None, shards=2) as database, database.session() as session:
+        session.execute("CREATE TABLE t AS SELECT 7 AS id")
+        version = database.catalog.version
+        warm_up(database, allows_files=allows_files)
+        assert database.catalog.version == version
+        assert session.execute("FROM t").fetchall() == [(7,)]

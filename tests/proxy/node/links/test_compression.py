@@ -1,0 +1,57 @@
+"""Compression: only for slow networks and for what gets smaller, and safe to undo."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from duckraft.engine.errors import OperationalError
+from duckraft.proxy.node.links.compression import Compressor, unpack
+
+TEXT = b"a row and another row, " * 1000
+NOISE = Random(1).randbytes(20_000)
+
+
+def packer_of(speed_bytes_s: float) -> Compressor:
+    """A packer that has seen a network of this speed."""
+    packer = Compressor()
+    for moment in range(20):
+        packer.sent(1 << 20, moment * (1 << 20) / speed_bytes_s, blocked=True)
+    return packer
+
+
+def test_it_compresses_for_a_slow_network_only() -> None:
+    packed = packer_of(100e6).pack(TEXT)
+    assert packed is not None
+    assert len(packed) < len(TEXT) / 10
+    assert unpack(packed, len(TEXT)) == TEXT
+    assert packer_of(2e9).pack(TEXT) is None
+    assert Compressor().pack(TEXT) is None
+
+
+def test_a_network_that_takes_everything_counts_as_fast_again() -> None:
+    packer = packer_of(100e6)
+    packer.sent(8 << 20, 100.0, blocked=False)
+    assert packer.pack(TEXT) is None
+
+
+def test_a_pause_does_not_make_the_network_slow() -> None:
+    packer = packer_of(2e9)
+    for moment in range(1000, 2000, 10):
+        packer.idle()
+        packer.sent(1 << 20, moment, blocked=True)
+    assert packer.pack(TEXT) is None
+
+
+def test_it_seldom_tries_what_does_not_get_smaller() -> None:
+    packer = packer_of(100e6)
+    assert packer.pack(NOISE) is None
+    assert packer.pack(TEXT) is None
+    assert any(packer.pack(TEXT) is not None for _ in range(40))
+
+
+@pytest.mark.parametrize("packed", [b"", b"\1", b"\xff\xff\xff\xffabc", b"\x10\0\0\0" + NOISE[:100]])
+def test_what_nobody_packed_is_refused(packed: bytes) -> None:
+    with pytest.raises(OperationalError, match="could not decompress"):
+        unpack(packed, 1 << 18)

@@ -1,0 +1,186 @@
+"""Who should be the primary, among nodes that are played."""
+
+from __future__ import annotations
+
+import itertools
+import threading
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import replace
+
+import pytest
+
+from duckraft.engine.consensus.raft.membership import Membership
+from duckraft.engine.errors import OperationalError
+from duckraft.proxy.node.leadership import Leadership
+from duckraft.proxy.node.reports import ReceivedReport, Report
+from tests.engine.consensus.coordination.patience import until
+
+from .played import COMMITTED, Played, report
+
+
+@contextmanager
+def office(node: Played) -> Iterator[Leadership]:
+    office = Leadership(node.links, node.replica, node.state, node.reports, node.detector)
+    try:
+        yield office
+    finally:
+        office.close()
+
+
+def test_who_is_elected_with_much_to_replay_makes_way_for_one_that_is_ready() -> None:
+    """Not for the third, which is drained."""
+    node = Played()
+    node.heard[2] = ReceivedReport(report("n2", COMMITTED - 1), time.monotonic())
+    with office(node) as mine:
+        mine.look(report("n1", 0))
+    assert node.successors == [2]
+
+
+@pytest.mark.parametrize(
+    ("applied", "other"),
+    [
+        (COMMITTED - 100, report("n2")),
+        (0, report("n2", applied=0)),
+        (0, report("n2", health=30)),
+    ],
+)
+def test_who_leads_stays_where_no_other_would_be_ready_sooner(applied: int, other: Report) -> None:
+    node = Played()
+    node.heard[2] = ReceivedReport(other, time.monotonic())
+    with office(node) as mine:
+        mine.look(report("n1", applied))
+    assert node.successors == []
+
+
+def _steps_down(node: Played) -> None:
+    """The next one that is asked takes the lead."""
+
+    def transfer(number: int) -> None:
+        node.successors.append(number)
+        node.status, node.replica.is_primary = replace(node.status, leader=number), False
+
+    node.transfer, node.replica.is_primary = transfer, True
+
+
+def test_a_primary_that_is_not_well_gives_way() -> None:
+    node = Played()
+    _steps_down(node)
+    with office(node) as mine:
+        mine.look(replace(report("n1", health=20), is_primary=True))
+        until(lambda: node.successors == [2])
+
+
+def test_a_node_that_does_not_vote_yet_is_no_successor() -> None:
+    node = Played()
+    node.status = replace(
+        node.status,
+        membership=Membership(frozenset({1, 2}), frozenset({4})),
+        matches={2: COMMITTED - 1, 4: COMMITTED},
+    )
+    node.state.members.append(replace(node.state.members[0], name="n4", number=4))
+    node.heard[4] = ReceivedReport(report("n4"), time.monotonic())
+    _steps_down(node)
+    with office(node) as mine:
+        mine.hand_over(None, 10.0)
+    assert node.successors == [2]
+
+
+def test_a_node_that_has_just_joined_is_awaited_as_the_successor() -> None:
+    node = Played()
+    first_report, looks = node.heard.pop(2), itertools.count()
+    node.reports.heard = lambda: node.heard | ({2: first_report} if next(looks) > 3 else {})
+    _steps_down(node)
+    with office(node) as mine:
+        mine.hand_over(None, 10.0)
+    assert node.successors == [2]
+
+
+def test_the_successor_catches_up_before_any_transaction_waits():
+    node, paused = Played(), []
+    _steps_down(node)
+
+    def ask(*_):
+        paused.append(bool(node.transactions.quiescer))
+        return [b"true" if len(paused) > 2 else b"false"]
+
+    node.links.ask = ask
+    with office(node) as mine:
+        mine.hand_over(2, 600.0)
+    assert (paused, node.successors) == ([False, False, False, True], [2])
+    assert not node.transactions.quiescer
+
+
+def test_an_open_transaction_ends_first_and_new_ones_go_on_between_the_attempts():
+    node = Played()
+    _steps_down(node)
+    writing = node.transactions.begin("s1")
+    writing.defines = True
+    with office(node) as mine, ThreadPoolExecutor(1) as pool:
+        handing_over = pool.submit(mine.hand_over, 2, 600.0)
+        until(lambda: bool(node.transactions.quiescer))
+        node.transactions.roll_back(node.transactions.begin("s2"))
+        assert node.successors == []
+        node.transactions.roll_back(writing)
+        handing_over.result()
+    assert node.successors == [2]
+
+
+@pytest.mark.parametrize(("has_written", "timeout_s"), [(False, 600.0), (True, 0.2)])
+def test_an_idle_transaction_does_not_prevent_a_failover(monkeypatch, has_written, timeout_s):
+    monkeypatch.setattr("duckraft.proxy.node.leadership._IDLE_S", 0.05)
+    node = Played()
+    _steps_down(node)
+    node.transactions.begin("s1").defines = has_written
+    with office(node) as mine:
+        mine.hand_over(2, timeout_s)
+    assert node.successors == [2]
+
+
+@pytest.mark.parametrize("trouble", ["stopping", "lost"])
+def test_no_transfer_begins_to_a_node_that_cannot_take_over(trouble):
+    """Commits would be refused until it had failed."""
+    node = Played()
+    _steps_down(node)
+    node.heard[2] = ReceivedReport(report("n2", is_serving=trouble != "stopping"), time.monotonic())
+    node.links.is_lost = lambda _: trouble == "lost"
+    node.links.ask = lambda *_: [b"false"]
+    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+        mine.hand_over(2, 0.1)
+    assert node.successors == []
+
+
+def test_a_node_that_has_just_handed_over_has_nothing_left_to_do():
+    """DRAIN NODE asks for what a drained primary also does by itself."""
+    node = Played(leader=2)
+    with office(node) as mine:
+        mine.hand_over(None, 600.0)
+    assert node.successors == []
+
+
+@pytest.mark.slow
+def test_a_node_that_stops_does_not_wait_for_a_successor_that_does_not_take_over() -> None:
+    node, ended = Played(), list[str]()
+    with office(node) as mine:
+
+        def hand_over() -> None:
+            with pytest.raises(OperationalError, match="did not take over"):
+                mine.hand_over(None, 600.0)
+            ended.append("in time")
+
+        handing_over = threading.Thread(target=hand_over)
+        handing_over.start()
+        until(lambda: bool(node.successors))
+    handing_over.join(10)
+    assert ended == ["in time"]
+
+
+@pytest.mark.slow
+def test_nobody_waits_long_for_a_successor_that_has_fallen_silent(monkeypatch: pytest.MonkeyPatch) -> None:
+    node = Played()
+    monkeypatch.setattr(node.detector, "answers", lambda _: not node.successors)
+    with office(node) as mine, pytest.raises(OperationalError, match="did not take over"):
+        mine.hand_over(2, 600.0)
+    assert node.successors == [2]

@@ -1,0 +1,39 @@
+"""A node that says that it is there, to a store that forgets it."""
+
+from __future__ import annotations
+
+from contextlib import nullcontext
+from types import SimpleNamespace
+from typing import Any
+
+from duckraft.engine.consensus.coordination.local_store import LocalStore
+from duckraft.engine.consensus.coordination.membership import Member, Membership
+from duckraft.engine.errors import Error, StoreUnavailableError
+from duckraft.proxy.node.liveness import LivenessAnnouncer
+from tests.engine.consensus.coordination.patience import until
+
+
+def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:
+    store, checks, removed = LocalStore(), list[int](), list[Error]()
+    members, attended = Membership(store), list[Member]()
+    me = Member("n1", "id1", "127.0.0.1:1", number=1)
+
+    def check() -> None:
+        """All is well; then the store is another one; then it has got back what it lacked."""
+        checks.append(1)
+        if len(checks) == 2:
+            members.join(me)
+            raise StoreUnavailableError("set back")
+
+    def attending(member: Member) -> Any:
+        attended.append(member)
+        return nullcontext(lambda: True)
+
+    links: Any = SimpleNamespace(
+        me=SimpleNamespace(name="n1", id="id1", number=1), learn=lambda *_: None, serve=lambda *_: None
+    )
+    directory: Any = SimpleNamespace(addresses={1: me.address}, leave=lambda: None)
+    coordination: Any = SimpleNamespace(store=store, members=members, check=check, attending=attending)
+    with LivenessAnnouncer(directory, links, coordination, address=me.address, removed=removed.append):
+        until(lambda: bool(removed or attended))
+    assert removed == []

@@ -1,0 +1,79 @@
+"""System tables of other nodes: told by those that answer, an error for each of the others, soon."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator
+from types import SimpleNamespace
+from typing import Any, cast
+
+import pytest
+
+from duckraft.engine.database import Database
+from duckraft.engine.errors import Error
+from duckraft.proxy.node.links.identity import Credentials, NodeIdentity
+from duckraft.proxy.node.links.links import Links
+from duckraft.proxy.node.links.services import Peer
+from duckraft.proxy.node.peer_queries import PeerQueries
+from duckraft.proxy.server import Address
+
+CREDENTIALS = Credentials(b"only the nodes of this cluster know it")
+
+
+@pytest.fixture
+def database() -> Iterator[Database]:
+    """The one of the second node."""
+    with Database.open(shards=1) as database:
+        yield database
+
+
+@pytest.fixture
+def hangs() -> Iterator[threading.Event]:
+    """Set when the third node, which does not answer, may."""
+    event = threading.Event()
+    yield event
+    event.set()
+
+
+@pytest.fixture
+def telling(database: Database, hangs: threading.Event) -> Iterator[PeerQueries]:
+    """Of the first of four nodes: the second answers, the third hangs, the fourth is not heard from."""
+
+    def wait(_: Peer, __: bytes) -> Iterable[bytes]:
+        hangs.wait()
+        return [b""]
+
+    members = [SimpleNamespace(name=f"n{number}", number=number) for number in (1, 2, 3, 4)]
+    duties = SimpleNamespace(
+        state=SimpleNamespace(members=members), detector=SimpleNamespace(answers=lambda number: number < 4)
+    )
+    with (
+        Links(NodeIdentity("c", 1, "n1", "a"), CREDENTIALS) as one,
+        Links(NodeIdentity("c", 2, "n2", "b"), CREDENTIALS) as two,
+        Links(NodeIdentity("c", 3, "n3", "c"), CREDENTIALS) as three,
+    ):
+        one.learn(2, str(two.listen(Address("127.0.0.1", 0))))
+        one.learn(3, str(three.listen(Address("127.0.0.1", 0))))
+        PeerQueries(two, database.gateway, cast("Any", duties))
+        three.serve("rows", wait)
+        yield PeerQueries(one, database.gateway, cast("Any", duties))
+        hangs.set()
+
+
+def test_those_that_answer_tell_and_the_others_keep_nobody(database: Database, telling: PeerQueries) -> None:
+    session = database.session()
+    while isinstance((told := telling.ask("sessions", 0.5))["n2"], Error):
+        pass  # A busy machine may hold that one up for so long, too.
+    assert {name: isinstance(rows, Error) for name, rows in told.items()} == {
+        "n2": False,
+        "n3": True,
+        "n4": True,
+    }
+    (row,) = cast("list[tuple[object, ...]]", told["n2"])
+    assert row[0] == session.name
+
+
+@pytest.mark.slow
+def test_only_tables_of_a_node_are_told(telling: PeerQueries) -> None:
+    refused = telling.ask("users", 0.5)["n2"]
+    assert isinstance(refused, Error)

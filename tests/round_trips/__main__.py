@@ -1,0 +1,70 @@
+"""The table of roads: `python -m tests.round_trips --values 1000`, or `--road parquet --type HUGEINT` for a part of
+it."""
+
+from __future__ import annotations
+
+import sys
+
+import click
+from hypothesis import HealthCheck, Phase, given, seed, settings
+
+from .drivers import DRIVERS
+from .jdbc import by_jdbc
+from .kinds import KINDS, Kind
+from .paths import ROADS
+from .runner import loaded, send
+
+_ALL = ROADS | DRIVERS | {"jdbc": by_jdbc}
+_DRAWING = settings(
+    database=None, deadline=None, phases=[Phase.generate], suppress_health_check=list(HealthCheck)
+)
+
+
+def drawn(kind: Kind, count: int, start: int) -> list[str]:
+    """So many values of a type: NULL, then what hypothesis thinks of, which has the edges in it."""
+    values = ["NULL"]
+
+    @seed(start)
+    @settings(_DRAWING, max_examples=count)
+    @given(kind.values)
+    def collect(value: str) -> None:
+        values.append(value)
+
+    while len(values) < count:  # Types with few values are through before.
+        collect()
+    return values[:count]
+
+
+@click.command()
+@click.option(
+    "--values", "count", default=1000, show_default=True, type=click.IntRange(min=1), help="Of each type."
+)
+@click.option(
+    "--road", "roads", multiple=True, type=click.Choice(list(_ALL)), help="Only this one; may be repeated."
+)
+@click.option("--type", "types", multiple=True, help="Only those whose names begin so; may be repeated.")
+@click.option("--seed", "start", default=1, show_default=True)
+def main(count: int, roads: tuple[str, ...], types: tuple[str, ...], start: int) -> None:
+    """Send random values of each type along each road and back. Ends with 1 if one comes back as another."""
+    used = roads or tuple(_ALL)
+    chosen = [kind for kind in KINDS if not types or kind.sql.startswith(types)]
+    notes: list[str] = []
+    click.echo("| type | " + " | ".join(used) + " |\n" + "|---" * (len(used) + 1) + "|")
+    is_wrong = False
+    for kind in chosen:
+        with loaded(kind, drawn(kind, count, start)) as load:
+            outcomes = {road: send(load, _ALL[road]) for road in used}
+        for road, outcome in outcomes.items():
+            is_wrong |= bool(outcome.wrong)
+            notes += (f"{kind.sql} by {road}: {state}: {why}" for state, why in outcome.reasons.items())
+            notes += (
+                f"{kind.sql} by {road}: {value} is {told!r}, came as {came!r}"
+                for value, told, came in outcome.wrong[:3]
+            )
+        click.echo(f"| `{kind.sql}` | " + " | ".join(map(str, outcomes.values())) + " |")
+    click.echo("\n" + "\n".join(notes), err=True)
+    sys.exit(1 if is_wrong else 0)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,49 @@
+"""The road by way of JDBC: a Java program reads all rows from one server and writes them to another."""
+
+from __future__ import annotations
+
+import subprocess
+import tempfile
+from functools import cache
+from pathlib import Path
+
+from tests.clients.programs import DATABASE, environment, missing, program
+from tests.clients.test_jdbc import DRIVER
+
+from .drivers import served
+from .paths import Journey, Refusal
+
+
+@cache
+def _compiled() -> tempfile.TemporaryDirectory[str]:
+    """The folder of the program's classes, which lasts as long as this process."""
+    if not DRIVER.is_file():
+        missing("libpostgresql-jdbc-java")
+    folder = tempfile.TemporaryDirectory()
+    source = Path(__file__).with_name("Copy.java")
+    subprocess.run(
+        [program("javac"), "-cp", str(DRIVER), "-d", folder.name, str(source)], check=True, timeout=300
+    )
+    return folder
+
+
+def by_jdbc(journey: Journey) -> None:
+    """getObject and setObject, with java.time's classes for dates and times."""
+    journey.make_target()
+    with served(journey.source) as source, served(journey.target) as target:
+        done = subprocess.run(
+            [
+                *(program("java"), "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"),
+                *("-cp", f"{_compiled().name}:{DRIVER}", "Copy"),
+                *(f"jdbc:postgresql://127.0.0.1:{port}/{DATABASE}" for port in (source, target)),
+            ],
+            capture_output=True,
+            encoding="utf-8",
+            env=environment(),
+            timeout=600,
+        )
+    if done.returncode:
+        raise RuntimeError(done.stderr)
+    for line in done.stdout.splitlines():
+        number, state, message = line.split("\t", 2)
+        journey.refused[int(number)] = Refusal(state, message)

@@ -1,0 +1,145 @@
+"""Drives values along a road, and tells which came back as they were.
+
+One plain DuckDB says what a value is. A road may refuse values: those are found by halving, and the others go alone.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from collections import Counter, deque
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import duckdb
+
+from duckraft.engine.database import Database
+from tests.engine.gateway.support import rows
+
+from .kinds import Kind
+from .paths import Journey, Road, run
+
+_REFUSALS = 20
+"""After so many refused values the rest of a batch is not tried."""
+_AT_ONCE = 200
+"""Values in an INSERT."""
+
+Told = list[tuple[int, str | None]]
+
+
+@dataclass
+class Outcome:
+    """equal: how many came back as they were. refused: by SQLSTATE. wrong: value, what it is, what came back."""
+
+    equal: int = 0
+    refused: Counter[str] = field(default_factory=Counter)
+    wrong: list[tuple[str, str | None, str | None]] = field(default_factory=list)
+    reasons: dict[str, str] = field(default_factory=dict)
+
+    def __str__(self) -> str:
+        if self.wrong:
+            return f"WRONG ({len(self.wrong)})"
+        refused = ", ".join(f"{state} ({count})" for state, count in self.refused.items())
+        return f"refused {refused}" if refused else "equal"
+
+
+@dataclass(frozen=True)
+class Load:
+    """The table `t` with these values. told: what they are."""
+
+    kind: Kind
+    values: Sequence[str]
+    database: Database
+    told: Told
+
+
+@contextmanager
+def loaded(kind: Kind, values: Sequence[str], sharding: str = "") -> Iterator[Load]:
+    """Make the table, for as many roads as one likes. sharding: a clause for it, whose key may be `id`."""
+    told = _expected(kind, values)
+    with Database.open(shards=2, threads=1) as database:
+        with database.session() as session:
+            run(session, f"CREATE TABLE t (id INTEGER, v {kind.sql}) {sharding}")
+            for insert in _inserts(values):
+                run(session, insert)
+        yield Load(kind, values, database, told)
+
+
+def drive(kind: Kind, values: Sequence[str], road: Road, sharding: str = "") -> Outcome:
+    """Send values along a road."""
+    with loaded(kind, values, sharding) as load:
+        return send(load, road)
+
+
+def send(load: Load, road: Road) -> Outcome:
+    """Send what is loaded along a road, and by halves where that is refused as a whole."""
+    outcome = Outcome()
+    try:
+        _send(load, road, outcome)
+        return outcome
+    except Exception as error:
+        waiting = deque(_halves(load.values, error, outcome))
+    while waiting and sum(outcome.refused.values()) < _REFUSALS:
+        batch = waiting.popleft()
+        try:
+            with loaded(load.kind, batch) as part:
+                _send(part, road, outcome)
+        except Exception as error:
+            waiting += _halves(batch, error, outcome)
+    return outcome
+
+
+def _halves(batch: Sequence[str], error: Exception, outcome: Outcome) -> Sequence[Sequence[str]]:
+    """What to try after an error; a value alone is counted as refused."""
+    state = getattr(error, "sqlstate", None)
+    if state is None:
+        raise error
+    if len(batch) > 1:
+        middle = len(batch) // 2
+        return batch[:middle], batch[middle:]
+    outcome.refused[state] += 1
+    outcome.reasons.setdefault(state, f"{batch[0]}: {error}")
+    return ()
+
+
+def _send(load: Load, road: Road, outcome: Outcome) -> None:
+    with tempfile.TemporaryDirectory() as folder, Database.open(shards=3, threads=1) as target:
+        journey = Journey(load.database, target, Path(folder), load.kind.sql)
+        road(journey)
+        with target.session() as session:
+            found: dict[int, str | None] = dict(rows(session, _telling(load.kind)))
+    for value, (number, told) in zip(load.values, load.told, strict=True):
+        refusal = journey.refused.get(number)
+        if refusal is not None and number not in found:
+            outcome.refused[refusal.state] += 1
+            outcome.reasons.setdefault(refusal.state, f"{value}: {refusal.message}")
+            continue
+        came = found.pop(number, "no row")
+        if came == told:
+            outcome.equal += 1
+        else:
+            outcome.wrong.append((value, told, came))
+    outcome.wrong += (("no value", None, told) for told in found.values())
+
+
+def _inserts(values: Sequence[str]) -> list[str]:
+    return [
+        "INSERT INTO t VALUES "
+        + ", ".join(
+            f"({start + number}, {value})" for number, value in enumerate(values[start : start + _AT_ONCE])
+        )
+        for start in range(0, len(values), _AT_ONCE)
+    ]
+
+
+def _telling(kind: Kind) -> str:
+    return f"SELECT id, {kind.tell('v')} FROM t ORDER BY id"
+
+
+def _expected(kind: Kind, values: Sequence[str]) -> Told:
+    with duckdb.connect(config={"threads": 1}) as plain:
+        plain.execute(f"CREATE TABLE t (id INTEGER, v {kind.sql})")
+        for insert in _inserts(values):
+            plain.execute(insert)
+        return [(number, told) for number, told in plain.execute(_telling(kind)).fetchall()]

@@ -1,0 +1,30 @@
+"""Drivers bring values back as they were, also those that PostgreSQL has no type for."""
+
+from __future__ import annotations
+
+import pytest
+
+from .drivers import DRIVERS
+from .jdbc import by_jdbc
+from .kinds import BY_NAME, Kind, a_map, a_struct
+from .runner import drive
+
+_ROADS = DRIVERS | {"jdbc": by_jdbc}
+_DOCUMENT = a_struct(("a", BY_NAME["HUGEINT"]), ('"b c"', BY_NAME["VARCHAR"]))
+_TEXT = r"'x' || chr(13) || chr(10) || '\n\"'''"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("road", ["psycopg", "psycopg-client", "psycopg2", "asyncpg", "jdbc"])
+@pytest.mark.parametrize(
+    ("kind", "values"),
+    [
+        (BY_NAME["HUGEINT"], [str(2**127 - 1), str(-(2**127) + 1), "0", "NULL"]),
+        (_DOCUMENT, [f'CAST(struct_pack(a := {2**120}, "b c" := {_TEXT}) AS {_DOCUMENT.sql})', "NULL"]),
+        (a_map(BY_NAME["VARCHAR"]), [f"map([{_TEXT}, 'k'], ['v', NULL])", "map()"]),
+    ],
+    ids=["HUGEINT", "STRUCT", "MAP"],
+)
+def test_values_are_the_same(road: str, kind: Kind, values: list[str]) -> None:
+    outcome = drive(kind, values, _ROADS[road])
+    assert (outcome.equal, outcome.wrong, outcome.reasons) == (len(values), [], {})

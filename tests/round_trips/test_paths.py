@@ -1,0 +1,47 @@
+"""Random tables come back as they were, on every road out of a database: nested types, edges, any sharding."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import HealthCheck, Phase, given, settings
+from hypothesis import strategies as some
+
+from .kinds import ANY, KINDS, Kind
+from .paths import ROADS
+from .runner import drive
+
+SHARDINGS = (
+    "",
+    "SHARD BY HASH (id) SHARDS 3",
+    "SHARD BY RANGE (id) (VALUES LESS THAN (2), MAXVALUE)",
+    "SHARD BY EVENLY SHARDS 2",
+    "REFERENCE",
+)
+
+Table = tuple[Kind, list[str]]
+
+
+def _with_values(kind: Kind) -> some.SearchStrategy[Table]:
+    return some.tuples(some.just(kind), some.lists(some.just("NULL") | kind.values, min_size=1, max_size=20))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("road", [name for name in ROADS if not name.startswith("copy")])
+def test_every_value_comes_back(road: str) -> None:
+    @settings(
+        max_examples=6,
+        phases=[
+            Phase.explicit,
+            Phase.reuse,
+            Phase.generate,
+        ],  # To make an example smaller takes too long here.
+        suppress_health_check=list(HealthCheck),
+    )
+    @given((some.sampled_from(KINDS) | ANY).flatmap(_with_values), some.sampled_from(SHARDINGS))
+    def check(table: Table, sharding: str) -> None:
+        kind, values = table
+        outcome = drive(kind, values, ROADS[road], sharding)
+        assert not outcome.wrong, (kind.sql, sharding, outcome.wrong)
+        assert set(outcome.refused) <= {"0A000"}, (kind.sql, outcome.reasons)
+
+    check()
