@@ -147,8 +147,9 @@ class Session(StatementLifecycle, DeprecatedLookups):
 
         `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. The statement can read `rows` once, as
         the table `storage.rows.INPUT_ROWS`. `arrow` decides from a query's columns whether to return Arrow (see
-        `Result.comes_as_arrow`); for a known single-shard query, only `opening.Always` is honoured. `written` is the
-        client's original text if `sql` was derived from it; `sql` is then in DuckDB's dialect, whatever the session's.
+        `Result.comes_as_arrow`); for a known single-shard query, only `query_start.Always` is honoured. `written` is
+        the client's original text if `sql` was derived from it; `sql` is then in DuckDB's dialect, whatever the
+        session's.
         """
         if self._closed:
             raise InterfaceError("the session is closed")

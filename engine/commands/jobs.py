@@ -208,7 +208,7 @@ class Jobs:
         Return None if postponed or cleaning up.
         """
         # Imported lazily: few databases have such views.
-        from ..executor.incremental_views import maintenance
+        from .incremental_views import maintenance
 
         gateway, catalog = self._gateway, self._gateway.catalog
         if catalog.uncommitted is not None or catalog.standby is not None or gateway.open_session is None:

@@ -2,7 +2,7 @@
 
 They are therefore stored, sharded and backed up like any table. Each statement here runs ordinary statements in one
 transaction, which are routed as usual. A refresh deletes and inserts rows, so readers keep their snapshots and never
-wait for it. An incremental view is instead a view with an option (`executor/incremental_views/`).
+wait for it. An incremental view is instead a view with an option (`incremental_views/`).
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ def _pass_on(context: Context, parsed: ViewStatement) -> None:
 def _drop_incremental(context: Context, key: Key, sql: str) -> None:
     """Run the DROP VIEW of an incremental view, and drop its rollup tables with it."""
     # Imported lazily: few databases have such views.
-    from ..executor.incremental_views.rollups import rollup_tables
+    from .incremental_views.rollups import rollup_tables
 
     tables = rollup_tables(context.gateway, key)
     with atomic_block(context) if tables else nullcontext():
@@ -138,7 +138,7 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
 
 def _keep_expired(context: Context, view: Definition) -> None:
     # Imported lazily: few views keep expired rows.
-    from ..executor.incremental_views.rollups import statements_to_keep_expired
+    from .incremental_views.rollups import statements_to_keep_expired
 
     catch_up(context)
     with at_position(None):
@@ -160,7 +160,7 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
         context.run(f"REFRESH INCREMENTAL MATERIALIZED VIEW {'.'.join(map(quote_identifier, key))}").close()
         return
     # Imported lazily: few databases have such views.
-    from ..executor.incremental_views.maintenance import maintain
+    from .incremental_views.maintenance import maintain
 
     with context.connections.transactions.changing("REFRESH MATERIALIZED VIEW") as transaction:
         transaction.is_counted = False

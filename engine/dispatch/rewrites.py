@@ -71,7 +71,7 @@ def rewrite(proceed: Handler, context: Context, statement: Statement, parameters
     if catalog.subscriptions or catalog.options:
         derived_tables.check_statement(context, statement)
         if any(one.is_incremental for one in catalog.options.values()):
-            from ..executor.incremental_views.query_rewrite import run_on_stored_rows
+            from ..commands.incremental_views.query_rewrite import run_on_stored_rows
 
             merged = run_on_stored_rows(
                 context, statement, parameters, lambda one: proceed(context, one, parameters)

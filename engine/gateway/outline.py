@@ -116,11 +116,11 @@ def export_outline(connection: duck.Connection, folder: Path) -> tuple[str, list
     schema, load = (read_script(place / name) for name in ("schema.sql", "load.sql"))
     shutil.rmtree(place)
     tables = []
-    for statement in split_script(load).all_statements():
-        parts = parse_load_statement(statement.text)
+    for piece in split_script(load).all_statements():
+        parts = parse_load_statement(piece.text)
         *before, table = parts.name
         name = (before[0] if before else "main", table)
-        sql = statement.text[len("COPY ") : parts.name_end]
+        sql = piece.text[len("COPY ") : parts.name_end]
         stem = Path(parts.file[1:-1].replace("''", "'")).stem
         tables.append(OutlineTable(name, sql, stem, _columns(connection, name)))
     return schema, tables

@@ -15,7 +15,7 @@ from ...transactions.mapped_keys import hides_rowid
 from ...types import Column
 
 if TYPE_CHECKING:
-    from ...executor.incremental_views.definition import ViewDefinition
+    from ..incremental_views.definition import ViewDefinition
 
 
 def check_sort_key(gateway: Gateway, table: Table, key: SortKey) -> None:

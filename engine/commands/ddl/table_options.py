@@ -94,7 +94,7 @@ def set_view_options(context: Context, view: Definition, alteration: Alteration)
     changes = _parse(alteration, ("incremental", "sorted_by", "keep_expired"))
     settings = before.settings | changes
     if _boolean("incremental", settings.get("incremental") or "false"):
-        from ...executor.incremental_views.analysis import (
+        from ..incremental_views.analysis import (
             analyze,
             query_of,
         )  # Imported lazily: few databases have such views.

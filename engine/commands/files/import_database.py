@@ -80,9 +80,7 @@ def import_database(context: Context, command: Statement) -> Result:
             f'cannot import this export while "{current}" is the current schema',
             hint=f"USE {HOME} first.",
         )
-    loads = [
-        (statement, parse_load_statement(statement.text)) for statement in split_script(load).all_statements()
-    ]
+    loads = [(piece, parse_load_statement(piece.text)) for piece in split_script(load).all_statements()]
     keys = _KEY.findall(schema)
     keys_later = {_place(name_of_target(key) or ("",)) for key in keys}
     bare = _TRIGGER.sub("", _KEY.sub("", schema))

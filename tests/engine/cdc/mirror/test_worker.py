@@ -10,7 +10,7 @@ import pytest
 
 from duckraft.engine.cdc.mirror import apply_loop, batch
 from duckraft.engine.retry import until
-from tests.engine.executor.incremental_views.model import assert_current, create
+from tests.engine.commands.incremental_views.model import assert_current, create
 
 from .publisher import PATIENCE_S
 

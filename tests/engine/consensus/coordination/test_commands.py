@@ -23,7 +23,7 @@ from duckraft.engine.consensus.coordination.commands import (
     decode_result,
     encode_command,
     encode_result,
-    told,
+    expect_result,
 )
 from duckraft.engine.consensus.coordination.store import (
     Aspect,
@@ -109,8 +109,8 @@ def test_a_result_that_is_not_understood_is_an_error(result: bytes) -> None:
 
 
 def test_a_result_is_what_its_command_has() -> None:
-    assert told(Number(7), Number) == Number(7)
+    assert expect_result(Number(7), Number) == Number(7)
     with pytest.raises(LeaseExpiredError, match="lease 3"):
-        told(Refused(lease=3), Number)
+        expect_result(Refused(lease=3), Number)
     with pytest.raises(InternalError):
-        told(Number(7), Outcome)
+        expect_result(Number(7), Outcome)

@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING
 
 from ...catalog.capture import SCHEMA, Key
 from ...errors import DataError, ProgrammingError, SerializationError
+from ...executor.dml.subtransactions import atomic_block
+from ...executor.uncommitted_ddl import used_names
 from ...gateway.composed import at_position
 from ...gateway.results.result import Result
 from ...parser.classify import StatementKind, begins_as_write
@@ -20,13 +22,11 @@ from ...parser.statement import Statement
 from ...settings import VIEW_REWRITE
 from ...storage.rows import INPUT_ROWS
 from ...types import Parameters
-from ..dml.subtransactions import atomic_block
-from ..uncommitted_ddl import used_names
 from .definition import filled
 from .substitution import Substitution, cached_statement, may_aggregate
 
 if TYPE_CHECKING:
-    from ..context import Context
+    from ...executor.context import Context
 
 _Run = Callable[[Statement], Result]
 

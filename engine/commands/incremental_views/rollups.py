@@ -1,7 +1,7 @@
 """This module defines views that keep counting the rows which a TTL has deleted.
 
 Such a view is made of ordinary objects. For each core there is a *rollup table*, to which the TTL job adds the partial
-aggregates of the rows that it deletes (`commands/ttl.py`). The view is redefined to merge that table with the same
+aggregates of the rows that it deletes (`ttl.py`). The view is redefined to merge that table with the same
 aggregates of the remaining rows, and those are maintained like any others. The history is thus user data: nothing
 rebuilds it, and every way of reading or copying the view includes it.
 """

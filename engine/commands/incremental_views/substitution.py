@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ...access.roles import RELATION
 from ...catalog.capture import Key
 from ...errors import DataError, NotSupportedError, ProgrammingError
+from ...executor.uncommitted_ddl import used_names
 from ...parser.bodies import qualified, view_query
 from ...parser.isolation import Isolation
 from ...parser.lexer import Lexeme
@@ -22,14 +23,13 @@ from ...parser.text_cache import cached_by_text
 from ...planner.mergeable import AGGREGATES
 from ...transactions.transactions import tables_of
 from ...types import Parameters, quote_identifier
-from ..uncommitted_ddl import used_names
 from .analysis import match
 from .definition import ViewDefinition
 from .inlining import view_of
 from .storage import CoreStorage, IncrementalViews
 
 if TYPE_CHECKING:
-    from ..context import Context
+    from ...executor.context import Context
 
 cached_statement = cached_by_text(Statement)
 
