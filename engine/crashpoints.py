@@ -67,6 +67,7 @@ def parse(value: str) -> tuple[str, int]:
 
 
 def _die_if_due(name: str, armed: str) -> None:
+    """Send this process SIGKILL if `name` is armed by a file, or is armed and has reached its hit count."""
     if armed.startswith("@"):
         with suppress(FileNotFoundError):
             Path(armed[1:], name).unlink()

@@ -151,6 +151,7 @@ class Database:
         return when_up(self.gateway, lambda _: self._new_session(client))
 
     def _new_session(self, client: Client | None) -> Session:
+        """Create and register a session under the next number. Raises InterfaceError after `close`."""
         with self._lock:
             if self._closed:
                 raise InterfaceError("the database is closed")
@@ -186,6 +187,7 @@ class Database:
         self.gateway.close_tasks()
 
     def _wake_jobs(self) -> None:
+        """Start or wake the thread of background jobs, unless this node does not know its cluster yet."""
         from .commands.jobs import Jobs  # Imported lazily: few databases have jobs.
 
         if self.gateway.transactions.cluster_log is not None and self.gateway.cluster is None:
@@ -195,17 +197,20 @@ class Database:
             self._jobs.wake()
 
     def _subscription_service(self) -> SubscriptionService:
+        """Return the service that mirrors PostgreSQL publications, creating it on first use."""
         # This must not take the lock: `close` holds it while waiting for statements, which may call this method.
         self._subscriber = self.gateway.shared(self._new_subscription_service)
         return self._subscriber
 
     def _new_subscription_service(self, gateway: Gateway) -> SubscriptionService:
+        """Create the service that mirrors PostgreSQL publications through this database's sessions."""
         # Imported lazily: it needs Arrow and the planner.
         from .cdc.mirror.service import SubscriptionService
 
         return SubscriptionService(gateway, self.session)
 
     def _follow_archive(self) -> None:
+        """Start or stop WAL archiving to match the catalog's archive settings."""
         from .backup.archiver import Archiver  # Imported lazily: few databases have an archive.
 
         self.gateway.shared(Archiver).follow()
@@ -284,6 +289,7 @@ class Database:
 
     @cached_property
     def _backup_service(self) -> BackupService:
+        """Return the service that executes the backup statements, creating it on first use."""
         from .backup.service import BackupService  # Imported lazily: few databases have an archive.
 
         return BackupService(self.gateway, self.session)
@@ -335,6 +341,7 @@ class Database:
 
 
 def _inactive_alerts(gateway: Gateway) -> set[str]:
+    """Return the keys of the built-in alerts whose conditions cannot be true now."""
     # Imported lazily: most programs never evaluate alerts.
     from .admin.measurements.inactive_alerts import inactive_alert_keys
 

@@ -107,7 +107,7 @@ class Error(Exception):
         return self.message
 
     def because(self, reason: Reason | None, catalog_version: int | None = None) -> Self:
-        """Set the fields on which another node acts, and return the error."""
+        """Attach a reason code and catalog version, on which another node acts, and return this error."""
         self.reason_code, self.catalog_version = reason, catalog_version
         return self
 

@@ -51,10 +51,12 @@ class _Inherited:
 
 
 def _do_nothing() -> None:
+    """Stand in for `close` of an object that a forked child has inherited."""
     pass
 
 
 def _fork_error() -> InterfaceError:
+    """Return the error for using an object of the parent in a forked child."""
     return InterfaceError(
         "cannot use this object in a forked process: open a new connection in the child, or use the spawn "
         "start method",
@@ -75,6 +77,7 @@ def disable_inherited(thing: Any) -> None:
 
 
 def _in_child() -> None:
+    """Release and disable every guarded object. This runs in the child right after a fork."""
     things = dict(_guarded)
     _guarded.clear()
     for thing, release in things.items():

@@ -45,6 +45,7 @@ def _cpu_clock() -> int:
 
 
 class _State(Enum):
+    """A statement is cancelable, shielded from cancels, or over (it has ended or noticed its cancel)."""
     STOPPABLE = 1
     DECIDED = 2
     OVER = 3
@@ -57,7 +58,7 @@ class Slot(Protocol):
         """Let other statements use the slot while this one waits for a lock or its client."""
 
     def resume(self) -> None:
-        """Take the slot back."""
+        """Take the slot back after `pause`, because the statement is working again."""
 
     def release(self, duration_s: float) -> None:
         """Give the slot up, and report how long the statement has worked."""
@@ -316,6 +317,7 @@ class Running:
             self._state = _State.OVER
 
     def _become(self, state: _State) -> None:
+        """Set the cancellation state under the lock."""
         with self._lock:
             self._state = state
 
@@ -338,7 +340,7 @@ class Running:
 
 
 def current() -> Running | None:
-    """Return the statement that this thread runs."""
+    """Return the statement that this thread runs, or None outside a statement."""
     return _current.get()
 
 
@@ -474,6 +476,7 @@ class Watchdog:
             self._due.pop(one, None)
 
     def _run(self) -> None:
+        """Call `expire` on each object at its deadline, until the watchdog has been idle for a while."""
         while (expired := self._next()) is not None:
             for one in expired:
                 one.expire()

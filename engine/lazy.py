@@ -114,6 +114,7 @@ class _Blueprint:
                 setattr(self.made, name, value)
 
     def _fields(self) -> dict[str, dataclasses.Field[Any]]:
+        """Return a `dataclasses.Field` for each slot by name, with the default from the class body."""
         values = {name: self._body.get(name, dataclasses.MISSING) for name in self.made.__slots__}
         return {
             name: value if isinstance(value, dataclasses.Field) else dataclasses.field(default=value)
@@ -121,6 +122,7 @@ class _Blueprint:
         }
 
     def _class(self, body: dict[str, Any]) -> Any:
+        """Create a class from `body`, with the original's name, bases and metaclass."""
         return type(self._written)(self._written.__name__, self._written.__bases__, body)
 
 
@@ -137,6 +139,7 @@ class _StandIn:
 
 
 def _is_class_var(annotation: object) -> bool:
+    """Return whether an annotation is `ClassVar`, and so declares no dataclass field."""
     return str(annotation).removeprefix("typing.").startswith("ClassVar")
 
 

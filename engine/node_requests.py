@@ -47,6 +47,7 @@ class Execute:
 
 
 class _Plain:
+    """This is the base class of requests that have neither parameters nor hints."""
     __slots__ = ()
     parameters: ClassVar[Parameters] = None
     hints: ClassVar[Hint] = Hint.NONE
@@ -60,6 +61,7 @@ class Begin(_Plain):
 
     @property
     def sql(self) -> str:
+        """Return the BEGIN statement with the isolation level."""
         return f"BEGIN ISOLATION LEVEL {self.isolation.upper()}"
 
 
@@ -71,6 +73,7 @@ class End(_Plain):
 
     @property
     def sql(self) -> str:
+        """Return COMMIT or ROLLBACK."""
         return "COMMIT" if self.commits else "ROLLBACK"
 
 
@@ -82,6 +85,7 @@ class Prepare(_Plain):
 
     @property
     def sql(self) -> str:
+        """Return the equivalent PREPARE TRANSACTION statement."""
         return f"PREPARE TRANSACTION {quote_string(self.name)}"
 
 
@@ -94,6 +98,7 @@ class EndPrepared(_Plain):
 
     @property
     def sql(self) -> str:
+        """Return the equivalent COMMIT PREPARED or ROLLBACK PREPARED statement."""
         return f"{'COMMIT' if self.commits else 'ROLLBACK'} PREPARED {quote_string(self.name)}"
 
 
@@ -110,6 +115,7 @@ class Snapshot:
 
     @property
     def sql(self) -> str:
+        """Return the HOLD COMMITS statement that stands for the request, with at least 1 ms."""
         return f"HOLD COMMITS FOR {self.pause_ms or 1} MILLISECONDS"
 
 

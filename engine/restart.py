@@ -22,7 +22,7 @@ _POLL_S = 0.01
 
 
 def restart(gateway: Gateway, recover: Callable[[], None]) -> None:
-    """Attempt one restart.
+    """Abort the sessions' work, replace the DuckDB instance, and run crash recovery on the new one, once.
 
     `recover` attaches the shards, replays the WAL and creates the views. Raises errors.Error.
     """

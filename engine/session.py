@@ -77,6 +77,7 @@ _SCAN_LIMIT_CHARS = 20_000
 
 
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a SUBSCRIBE statement, whose result streams row changes."""
     from .cdc.stream.statement import subscribe  # Imported lazily: few databases have an archive.
 
     return subscribe(context, statement, parameters)
@@ -174,6 +175,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         arrow: WantsArrow | None,
         written: str | None,
     ) -> Result:
+        """Run a statement once: from its cached plan if possible, otherwise through the pipeline."""
         is_translated, written = written is not None, sql if written is None else written
         is_final = rows is None and (is_translated or self.context.dialect is Dialect.DUCKDB)
         cached = self.cached_plans.get(sql) if is_final else None
@@ -341,6 +343,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return resolved.text, result
 
     def _run_resolved(self, sql: str, parameters: Parameters, rows: pa.RecordBatchReader | None) -> Result:
+        """Run resolved SQL through the pipeline, with any uploaded `rows` readable as a table."""
         context = self.context
         if rows is None and not context.kept:
             return context.run(sql, parameters)
@@ -370,6 +373,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._get_resolver().resolved(sql, only_names=only_names)
 
     def _get_resolver(self) -> Resolver:
+        """Return the session's name resolver, creating it on first use."""
         if self._resolver is None:
             from .dispatch.name_resolution.resolver import Resolver  # Imported lazily: rarely needed.
 
@@ -407,7 +411,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
             paths.take_path(self.context, path)
 
     def _prepare_lookup(self) -> None:
-        """Prepare the catalog and the gateway connection for a name lookup."""
+        """Let the replica catch up and detach the open result, so that a name can be looked up."""
         self.catch_up()
         self.set_aside()
 
@@ -430,6 +434,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._resolved(sql if (made := in_duckdb(sql, self.context.dialect)) is None else made.text)
 
     def _in_duckdb(self, sql: str) -> str:
+        """Return SQL translated from the session's dialect to DuckDB's, or unchanged if it needs no translation."""
         return sql if (translation := self.translation(sql)) is None else translation.text
 
     def _translate_and_resolve(self, sql: str) -> str:
@@ -437,6 +442,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._resolved(self._in_duckdb(sql))
 
     def _resolved(self, sql: str) -> str:
+        """Return SQL rewritten so that it does not depend on the session's search path or settings."""
         return sql if (resolved := self.resolution(sql)) is None else resolved.text
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:

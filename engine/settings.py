@@ -113,15 +113,18 @@ def replication(value: str) -> tuple[ReplicationMode, int]:
 
 
 def _mode(value: str, _name: str) -> str:
+    """Return the canonical text of a `replication_mode` value. Raises ProgrammingError (22023)."""
     mode, replicas = replication(value)
     return f"{mode} ({replicas})" if replicas else str(mode)
 
 
 def _isolation(value: str, _name: str) -> str | None:
+    """Return the canonical name of an isolation level, or None if the text names none."""
     return None if (level := isolation_level(value)) is None else level.value
 
 
 def _cluster_name(value: str, _name: str) -> str | None:
+    """Return a trimmed cluster name (`none` if blank), or None if it is too long or unprintable."""
     name = value.strip() or UNNAMED
     return name if len(name) <= _NAME_CHARACTERS_MAX and name.isprintable() else None
 

@@ -44,6 +44,7 @@ def open_gateway(
 
 
 def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int) -> Gateway:
+    """Create a database with an empty catalog and WAL, and return its gateway."""
     store = CatalogStore(directory.path) if directory is not None else MemoryCatalogStore()
     catalog = Catalog(uuid.uuid4().hex, 1, shards)
     store.create(catalog)
@@ -55,6 +56,10 @@ def _new(directory: DataDirectory | None, instance: duck.Connection, shards: int
 
 
 def _existing(directory: DataDirectory, instance: duck.Connection, shards: int | None) -> Gateway:
+    """Load, upgrade and recover the database in a directory, and return its gateway.
+
+    `shards`, if given, becomes the default shard count, except on a standby.
+    """
     from .gateway.upgrade import upgrade  # Imported lazily: a new database needs no upgrade.
 
     store = CatalogStore(directory.path)
@@ -83,6 +88,7 @@ def _existing(directory: DataDirectory, instance: duck.Connection, shards: int |
 
 
 def _recover_at_start(gateway: Gateway, directory: DataDirectory) -> None:
+    """Run crash recovery at startup. If DuckDB fails or runs out of memory, wait for its restart."""
     supervisor = gateway.transactions.supervisor
     _supervise(gateway, directory, is_open=False)
     try:
@@ -98,11 +104,13 @@ def _recover_at_start(gateway: Gateway, directory: DataDirectory) -> None:
 
 
 def _supervise(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    """Give the supervisor the function that restarts DuckDB and recovers the database after a failure."""
     recover = partial(_recover, gateway, directory, is_open=is_open)
     gateway.transactions.supervisor.restart = partial(restart, gateway, recover)
 
 
 def _recover(gateway: Gateway, directory: DataDirectory, *, is_open: bool) -> None:
+    """Attach the shards and replay the WAL. Prepared transactions are loaded too, unless `is_open`."""
     from .commands.ddl.recovery import recover  # Imported lazily: a new database seldom needs it.
 
     recover(gateway, directory, loads_prepared=not is_open)

@@ -93,7 +93,7 @@ class Signal:
         self._wakes: list[Wake] = []
 
     def set(self) -> None:
-        """Wake all waiters."""
+        """Mark the signal as set, and wake all waiting threads and tasks."""
         self.is_set = True
         while self._wakes:
             try:
@@ -109,7 +109,7 @@ class Signal:
             self.set()
 
     def ready(self) -> Task[None]:
-        """Announce a call of `wait`."""
+        """Yield to the scheduler until the signal is set, or else BLOCKING, before the caller calls `wait`."""
         if not self.is_set:
             yield self.subscribe
         if not self.is_set:

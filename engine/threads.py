@@ -79,6 +79,7 @@ def close_at_exit(service: Any) -> None:
 
 @atexit.register
 def _close_services() -> None:
+    """Close the services that this process, and not its parent, registered with `close_at_exit`."""
     for service, process in list(_closed_at_exit.items()):
         if process == os.getpid():
             service.close()

@@ -13,6 +13,7 @@ from .privileges import Privilege
 
 
 def _names(text: str) -> frozenset[str]:
+    """Return the set of whitespace-separated names in a text."""
     return frozenset(text.split())
 
 

@@ -53,6 +53,7 @@ def access_from_json(value: Any) -> Access:
 
 
 def _row_security(value: Any) -> RowSecurity:
+    """Decode a table's row-level security flags and policies from JSON."""
     policies = tuple(
         Policy(
             _text(one["name"]),
@@ -70,6 +71,7 @@ def _row_security(value: Any) -> RowSecurity:
 
 
 def _role_to_json(role: Role) -> dict[str, Any]:
+    """Encode a role as a JSON object, omitting optional attributes that have their defaults."""
     # Omit empty settings, so that versions without role settings can still open the file.
     settings = {"settings": dict(sorted(role.settings.items()))} if role.settings else {}
     identity = {"identity": role.identity} if role.identity != role.name else {}
@@ -97,6 +99,7 @@ def _role_to_json(role: Role) -> dict[str, Any]:
 
 
 def _role_from_json(value: Any) -> Role:
+    """Decode a role from its JSON object, with defaults for missing optional attributes."""
     until = value["valid_until"]
     return Role(
         name=_text(value["name"]),
@@ -121,12 +124,14 @@ def _role_from_json(value: Any) -> Role:
 
 
 def _limit(value: Any) -> int | None:
+    """Return a JSON value unchanged if it is an integer or None (no limit). Raises ValueError."""
     if value is not None and (not isinstance(value, int) or isinstance(value, bool)):
         raise ValueError(f"expected a limit, found {value!r}")
     return value
 
 
 def _verifier(text: Any) -> Verifier:
+    """Parse the text of a stored password verifier. Raises ValueError."""
     from .verifiers import Verifier  # Imported lazily: few databases have passwords.
 
     found = Verifier.parse(_text(text))
@@ -136,23 +141,27 @@ def _verifier(text: Any) -> Verifier:
 
 
 def _object(value: Any) -> Object:
+    """Decode a JSON list into an object's (kind, schema, name). Raises ValueError."""
     kind, schema, name = _list(value)
     return _text(kind), _text(schema), _text(name)
 
 
 def _list(value: Any) -> list[Any]:
+    """Return a JSON value unchanged if it is a list. Raises ValueError."""
     if not isinstance(value, list):
         raise ValueError(f"expected a list, found {value!r}")
     return value
 
 
 def _text(value: Any) -> str:
+    """Return a JSON value unchanged if it is a string. Raises ValueError."""
     if not isinstance(value, str):
         raise ValueError(f"expected a string, found {value!r}")
     return value
 
 
 def _boolean(value: Any) -> bool:
+    """Return a JSON value unchanged if it is a boolean. Raises ValueError."""
     if not isinstance(value, bool):
         raise ValueError(f"expected true or false, found {value!r}")
     return value

@@ -31,7 +31,7 @@ _REFUSAL = "is not a table in this database, and reading files requires the READ
 
 
 def create_blocking_macros(instance: duck.Connection) -> None:
-    """Create the blocking macros. Raises errors.Error."""
+    """Create macros that shadow DuckDB's file readers and fail when called. Raises errors.Error."""
     duck.execute(instance, f"CREATE SCHEMA IF NOT EXISTS {SCHEMA}")
     for name in sorted(_BLOCKED):
         # A table function's argument is evaluated at bind time, before any part of the statement runs.

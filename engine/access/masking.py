@@ -73,6 +73,7 @@ def is_plain(sql: str) -> bool:
 
 
 def _has_sign(lowered: str) -> bool:
+    """Return whether lowercase SQL matches any pattern that suggests a password or other secret."""
     return any(found in lowered and pattern.search(lowered) is not None for found, pattern in _SIGNS)
 
 

@@ -25,7 +25,7 @@ class Native:
 
 @cache
 def native_names() -> Native:
-    """Return the names, which are read once for all databases of the process. Raises errors.Error."""
+    """Return the names of DuckDB's built-in views and functions, read once per process. Raises errors.Error."""
     with closing(duck.open_instance(1, None)) as connection:
         relations, functions = duck.rows(connection, _RELATIONS), duck.rows(connection, _FUNCTIONS)
     return Native(

@@ -39,11 +39,11 @@ class RowSecurity:
     policies: tuple[Policy, ...] = ()
 
     def find(self, name: str) -> Policy | None:
-        """Return the policy of this name, whatever its case."""
+        """Return the policy of this name, ignoring case, or None."""
         return next((one for one in self.policies if one.name.lower() == name.lower()), None)
 
     def replacing(self, old: Policy | None, new: Policy | None) -> RowSecurity:
-        """Add, replace or remove a policy."""
+        """Return a copy without the policy `old` and with the policy `new`. Either may be None."""
         kept = [one for one in (*self.policies, new) if one is not None and one is not old]
         return replace(self, policies=tuple(sorted(kept, key=lambda one: one.name)))
 

@@ -47,15 +47,19 @@ class RolePrincipal:
 
     @property
     def identity(self) -> str:
+        """Return the role's unique identity, which a later role of the same name does not share."""
         return self.access.role(self.name).identity
 
     def may(self, right: Privilege) -> bool:
+        """Return whether the role has a system privilege, or the server grants it to everyone."""
         return (self.allows_files and right in FILE_PRIVILEGES) or self.access.may(self.name, right)
 
     def may_on(self, target: Object, right: TablePrivilege) -> bool:
+        """Return whether the role has a privilege on a table, view or sequence."""
         return self.access.may_on(self.name, target, right)
 
     def owns(self, target: Object) -> bool:
+        """Return whether the role is a superuser, the object's owner, or inherits from the owner."""
         return self.access.owns(self.name, target)
 
 
@@ -67,10 +71,13 @@ class AnonymousPrincipal:
     identity: str = ""
 
     def may(self, right: Privilege) -> bool:
+        """Return True for every system privilege except those for files and extensions."""
         return right not in FILE_PRIVILEGES
 
     def may_on(self, target: Object, right: TablePrivilege) -> bool:  # noqa: ARG002  (as in Principal)
+        """Return True, because an anonymous client has every privilege on every object."""
         return True
 
     def owns(self, target: Object) -> bool:  # noqa: ARG002  (as in Principal)
+        """Return True, because an anonymous client may act as the owner of every object."""
         return True

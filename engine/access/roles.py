@@ -167,6 +167,10 @@ class Access:
         return self._reached(name, only_inherited=False)
 
     def _reached(self, name: str, *, only_inherited: bool) -> frozenset[str]:
+        """Return the names of a role, of all roles that it belongs to transitively, and PUBLIC.
+
+        With `only_inherited`, the memberships of NOINHERIT roles are not followed.
+        """
         found: set[str] = {PUBLIC}
         waiting = [name.lower()]
         while waiting:
@@ -184,6 +188,7 @@ class Access:
         return any(right in role.system for role in self._with_groups(name))
 
     def _with_groups(self, name: str) -> list[Role]:
+        """Return the `Role` of this name and all those whose privileges it inherits."""
         return [self.roles[one] for one in self.acting_as(name) if one in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
@@ -192,12 +197,12 @@ class Access:
         return min((role.statement_limit_ms for role in known if role.statement_limit_ms), default=None)
 
     def concurrency_limit(self, name: str) -> int | None:
-        """Return the lowest limit of a role and of those that it is a member of. Superusers have none."""
+        """Return the lowest limit on concurrent scans of a role and its groups, or None. Superusers have none."""
         known = () if self.is_superuser(name) else self._with_groups(name)
         return min((role.concurrency_limit for role in known if role.concurrency_limit), default=None)
 
     def priority(self, name: str) -> Priority:
-        """Return a role's own priority, or else the highest among the roles that it is a member of."""
+        """Return a role's admission priority: its own, or else the highest that it inherits, or NORMAL."""
         if (own := self.find(name)) is not None and own.priority is not None:
             return own.priority
         return max(
@@ -205,11 +210,12 @@ class Access:
         )
 
     def raised_allowance(self, before: Access, identity: str) -> str:
-        """Return the limit or priority of a role that is higher than it was, or an empty string if none is."""
+        """Return the name of a role's limit or priority option that is higher than in `before`, or ""."""
         old, new = before._allowances(identity), self._allowances(identity)
         return next((option for option in old if new[option] > old[option]), "")
 
     def _allowances(self, identity: str) -> dict[str, float]:
+        """Return a role's effective limits and priority by option name, with infinity for no limit."""
         name = next((role.name for role in self.roles.values() if role.identity == identity), "")
         return {
             "STATEMENT LIMIT": self.statement_limit_ms(name) or math.inf,
@@ -259,7 +265,7 @@ class Access:
         )
 
     def restricted_tables(self, name: str) -> set[Object]:
-        """Return the tables for which a role `is_restricted`."""
+        """Return the tables of which policies or column privileges hide a part from a role."""
         with_columns = (_whole(one) for one in self.grants if one[0].startswith(COLUMN))
         return {one for one in {*self.row_security, *with_columns} if self.is_restricted(name, one)}
 
@@ -439,6 +445,7 @@ class Access:
             self._grantee(name)
 
     def _grantee(self, name: str) -> str:
+        """Return the stored name of a role or of PUBLIC. Raises ProgrammingError (42704) if it is unknown."""
         return PUBLIC if name.lower() == PUBLIC else self.role(name).name
 
 
@@ -453,6 +460,7 @@ def _whole(target: Object) -> Object:
 
 
 def _is_default(kind: str) -> bool:
+    """Return whether grants of this object kind are default privileges for future tables or sequences."""
     return kind in (NEW_TABLES, NEW_SEQUENCES)
 
 

@@ -195,7 +195,7 @@ AccessStatement = (
 
 
 def parse_access(text: str) -> AccessStatement:
-    """Parse a statement of the kind ACCESS. Raises ProgrammingError."""
+    """Parse role DDL, GRANT, REVOKE, ALTER DEFAULT PRIVILEGES or OWNER TO. Raises ProgrammingError."""
     words = Words(text, _ROLE_USAGE)
     verb = words.name().upper()
     if verb in ("GRANT", "REVOKE"):
@@ -213,6 +213,7 @@ def parse_access(text: str) -> AccessStatement:
 
 
 def _role(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | DropRoles:
+    """Parse the rest of a CREATE, ALTER or DROP of a user or role."""
     if verb == "ALTER":
         name = words.name()
         if words.take("RENAME", "TO"):
@@ -238,6 +239,7 @@ def _role(words: Words, verb: str) -> CreateRole | AlterRole | SetForRole | Drop
 
 
 def _setting(words: Words, role: str, *, sets: bool) -> SetForRole:
+    """Parse what follows ALTER USER name SET, or RESET if `sets` is false."""
     if not sets and words.take("ALL"):
         return SetForRole(role, None, None)
     setting = "timezone" if words.take("TIME", "ZONE") else ".".join(words.qualified_name()).lower()
@@ -250,6 +252,7 @@ def _setting(words: Words, role: str, *, sets: bool) -> SetForRole:
 
 
 def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
+    """Parse the options of CREATE or ALTER USER into changed role fields and the names after IN ROLE."""
     changes: dict[str, Any] = {}
     groups: tuple[str, ...] = ()
     words.take("WITH")
@@ -278,6 +281,7 @@ def _options(words: Words) -> tuple[dict[str, Any], tuple[str, ...]]:
 
 
 def _password(words: Words) -> str | None:
+    """Consume a password literal, or NULL as None. The error for anything else does not quote the input."""
     if words.take("NULL"):
         return None
     lexeme = words.next
@@ -290,6 +294,7 @@ def _password(words: Words) -> str | None:
 
 
 def _limit(words: Words) -> int | None:
+    """Consume an integer limit, capped at a million. A negative number gives None, for no limit."""
     is_negative = words.take("-")
     lexeme = words.next
     if lexeme is None or not lexeme.text.isdecimal() or not lexeme.text.isascii():
@@ -301,10 +306,12 @@ def _limit(words: Words) -> int | None:
 
 
 def _statement_limit_ms(words: Words) -> int | None:
+    """Consume the duration of STATEMENT LIMIT, in milliseconds. NULL and 0 give None, for no limit."""
     return None if words.take("NULL") else milliseconds(words.value(), "STATEMENT LIMIT") or None
 
 
 def _concurrency_limit(words: Words) -> int | None:
+    """Consume the number of CONCURRENCY LIMIT. NULL or a negative number gives None, and 0 is an error."""
     position = words.position
     limit = None if words.take("NULL") else _limit(words)
     if limit == 0:
@@ -318,12 +325,14 @@ def _concurrency_limit(words: Words) -> int | None:
 
 
 def _priority(words: Words) -> Priority | None:
+    """Consume LOW, NORMAL or HIGH as a role's priority, or NULL as None."""
     if (name := words.take_one("NULL", *Priority.__members__)) is None:
         raise words.error()
     return Priority.__members__.get(name)
 
 
 def _time(words: Words) -> datetime | None:
+    """Consume the timestamp of VALID UNTIL, in UTC unless it has a zone. 'infinity' gives None."""
     position = words.position
     text = words.string()
     if text.lower() == "infinity":
@@ -341,6 +350,7 @@ def _time(words: Words) -> datetime | None:
 
 
 def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRoles | RedundantGrant:
+    """Parse the rest of a GRANT of privileges or roles, or of a REVOKE if `gives` is false."""
     columns: list[tuple[TablePrivilege, str]] = []
     named = _granted(words, columns)
     if columns:
@@ -367,6 +377,7 @@ def _grant(words: Words, gives: bool) -> GrantOnTables | GrantOnSystem | GrantRo
 
 
 def _on_tables(words: Words, rights: tuple[TablePrivilege, ...], gives: bool) -> GrantOnTables:
+    """Parse the table names and grantees that end a GRANT or REVOKE on tables."""
     tables = [words.qualified_name()]
     while words.take(","):
         tables.append(words.qualified_name())
@@ -390,6 +401,7 @@ def _granted(words: Words, columns: list[tuple[TablePrivilege, str]] | None = No
 
 
 def _defaults(words: Words) -> AlterDefaultPrivileges | RedundantGrant:
+    """Parse the rest of ALTER DEFAULT PRIVILEGES."""
     makers: tuple[str, ...] = ()
     schemas: tuple[str, ...] = ()
     while not (verb := words.take_one("GRANT", "REVOKE")):
@@ -429,6 +441,7 @@ def _sequence_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
 
 
 def _system_privileges(named: list[str]) -> tuple[Privilege, ...]:
+    """Convert names to system privileges, expanding ALL. Raises ProgrammingError (0LP01)."""
     if [name.upper() for name in named] in (["ALL"], ["ALL PRIVILEGES"]):
         return tuple(Privilege)
     try:
@@ -438,6 +451,7 @@ def _system_privileges(named: list[str]) -> tuple[Privilege, ...]:
 
 
 def _table_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
+    """Convert names to table privileges, expanding ALL. Raises ProgrammingError (0LP01)."""
     if [name.upper() for name in named] in (["ALL"], ["ALL PRIVILEGES"]):
         return tuple(TablePrivilege)
     try:
@@ -447,6 +461,7 @@ def _table_privileges(named: list[str]) -> tuple[TablePrivilege, ...]:
 
 
 def _invalid_privilege(named: list[str], target: str, known: list[str]) -> ProgrammingError:
+    """Return the error (0LP01) for the first named privilege that is not valid for the target."""
     wrong = next(name for name in named if name.upper() not in known)
     return ProgrammingError(
         f'invalid privilege "{wrong}" for {target}',
@@ -456,11 +471,13 @@ def _invalid_privilege(named: list[str], target: str, known: list[str]) -> Progr
 
 
 def _grantees(words: Words, gives: bool) -> tuple[str, ...]:
+    """Consume TO (FROM in a REVOKE), and return the role names after it."""
     words.expect("TO" if gives else "FROM")
     return _names(words)
 
 
 def _change_owner(words: Words) -> ChangeOwner:
+    """Parse the rest of ALTER kind name OWNER TO role."""
     kind = words.name().upper()
     if kind == "MACRO" and words.take("TABLE"):
         kind = "MACRO TABLE"
@@ -470,6 +487,7 @@ def _change_owner(words: Words) -> ChangeOwner:
 
 
 def _names(words: Words) -> tuple[str, ...]:
+    """Consume a comma-separated list of one or more identifiers."""
     found = [words.name()]
     while words.take(","):
         found.append(words.name())
@@ -477,6 +495,7 @@ def _names(words: Words) -> tuple[str, ...]:
 
 
 def _new_name(words: Words) -> str:
+    """Consume a new role name, in lowercase. Raises ProgrammingError (42939) if it is reserved."""
     position = words.position
     name = words.name().lower()
     if name == "public" or name.startswith("duckraft") or not name:

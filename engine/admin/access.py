@@ -116,7 +116,7 @@ class Access:
         return self._user(name)
 
     def create_role(self, name: str) -> UserInfo:
-        """Create a group role. Raises ProgrammingError like `create_user`."""
+        """Create and return a role that cannot log in. Raises ProgrammingError if the name is taken or reserved."""
         self._execute(f"CREATE ROLE {quote_identifier(name)}", None)
         return self._user(name)
 
@@ -150,7 +150,10 @@ class Access:
         role: str,
         on: Name | None = None,
     ) -> None:
-        """Revoke privileges. Raises like `grant`."""
+        """Revoke a role's privileges on the table or view `on`, or on the system if `on` is None.
+
+        Raises ProgrammingError for an unknown privilege (0LP01), role (42704) or table (42P01).
+        """
         self._execute(f"REVOKE {_privilege_list(rights)} ON {_target(on)} FROM {_role(role)}", None)
 
     def add_member(self, role: str, member: str) -> None:
@@ -162,10 +165,12 @@ class Access:
         self._execute(f"REVOKE {quote_identifier(role)} FROM {quote_identifier(member)}", None)
 
     def _user(self, name: str) -> UserInfo:
+        """Return the row of `duckraft.users` for a role that is known to exist."""
         return next(user for user in self.users() if user.user_name == name.lower())
 
 
 def _password(password: str | None) -> list[str]:
+    """Return a list with the PASSWORD clause, which holds a verifier, or an empty list for no password."""
     if not password:  # An empty password means no password, as in SQL.
         return []
     verifier = Verifier.parse(password) or Verifier.of(password)
@@ -178,12 +183,15 @@ def _privilege_list(rights: Any) -> str:
 
 
 def _target(on: Name | None) -> str:
+    """Return the SQL after ON in a GRANT: TABLE with the quoted name, or SYSTEM for None."""
     return "SYSTEM" if on is None else f"TABLE {quoted_name(on)}"
 
 
 def _role(name: str) -> str:
+    """Return a grantee as SQL: the keyword PUBLIC, or a quoted role name."""
     return PUBLIC if name.upper() == PUBLIC else quote_identifier(name)
 
 
 def _names(names: Sequence[str]) -> str:
+    """Return names as a comma-separated list of quoted identifiers."""
     return ", ".join(map(quote_identifier, names))

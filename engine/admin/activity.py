@@ -159,7 +159,7 @@ class Activity:
             member.close()
 
     def _other(self, identifier: str, by: str, *, in_transaction: bool = False) -> Member:
-        """Return the session for an id, which must not be the calling session."""
+        """Return the session for a session or transaction id. Raises ProgrammingError if unknown or the caller's."""
         member = self._gateway.sessions.find(identifier)
         if member is None or (in_transaction and member.transaction is None):
             what = "transaction" if in_transaction else "session or transaction"
@@ -178,5 +178,6 @@ class Activity:
 
 
 def _close(member: Member) -> None:
+    """Close a terminated session, ignoring its errors."""
     with suppress(Error):  # There is no caller to report the error to.
         member.close()

@@ -181,12 +181,14 @@ class Alerting(Activity):
         self._change(lambda rules: replace(rules, webhook=checked))
 
     def _rule(self, name: str) -> AlertRule:
+        """Return the custom or built-in alert rule of this name. Raises ProgrammingError (42704)."""
         found = self._gateway.alerts.rules().get(name.lower())
         if found is None:
             raise _unknown(name)
         return found
 
     def _check(self, rule: AlertRule) -> None:
+        """Try a rule's condition as the caller, and raise an error if it cannot run."""
         check(rule.condition, lambda sql: self._execute(sql, None))
 
     def _change(self, change: Callable[[AlertRules], AlertRules]) -> None:
@@ -200,6 +202,7 @@ class Alerting(Activity):
 
 
 def _unknown(name: str) -> ProgrammingError:
+    """Return the error (42704) for an alert that does not exist."""
     return ProgrammingError(
         f'alert "{name}" does not exist', sqlstate="42704", hint="SHOW ALERTS lists the alerts."
     )

@@ -35,7 +35,7 @@ class Backups:
         retention: timedelta | str | None = None,
         backup_interval: timedelta | str | None = None,
     ) -> None:
-        """Change the settings that are given. An empty location ends archiving."""
+        """Change those archive settings that are not None. An empty location ends archiving."""
         # Set the key first, or the first base backup would be unencrypted.
         given = {
             "_key_file": key_file,
@@ -94,10 +94,12 @@ class Backups:
             session.close()
 
     def _rows(self, sql: str) -> list[Row]:
+        """Run a statement in a new session, and return all of its rows."""
         return execute_alone(self._open, sql).fetchall()
 
 
 def _clause(word: str, value: T | None, written: Callable[[T], str]) -> str:
+    """Return an SQL clause of a keyword and its formatted value, or "" if the value is None."""
     return "" if value is None else f" {word} {written(value)}"
 
 
@@ -110,8 +112,10 @@ def _name(text: str) -> str:
 
 
 def _span(value: timedelta | str) -> str:
+    """Format a timedelta as seconds, such as `1.500000s`. Text is returned unchanged."""
     return f"{value.total_seconds():f}s" if isinstance(value, timedelta) else str(value)
 
 
 def _time_literal(value: Moment) -> str:
+    """Return a point in time as an SQL string literal. A timedelta means that long ago."""
     return quote_string(f"{_span(value)} ago" if isinstance(value, timedelta) else str(value))

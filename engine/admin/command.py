@@ -75,4 +75,5 @@ class Command:
 
 
 def rows_result(columns: Sequence[Column], rows: Sequence[Row], tag: str) -> Result:
+    """Wrap rows that are in memory in a `Result` with the given columns and command tag."""
     return Result(columns, tag, rows=rows, rowcount=len(rows))

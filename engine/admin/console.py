@@ -72,10 +72,12 @@ def _is_setting(words: list[str]) -> bool:
 
 
 def _is_resource(kind: StatementKind, words: list[str]) -> bool:
+    """Return whether the statement is LOCK RESOURCE or UNLOCK RESOURCE, on an advisory lock."""
     return kind is StatementKind.LOCK and words[1:2] == ["RESOURCE"]
 
 
 def _refusal(position: int) -> ProgrammingError:
+    """Return the error for a statement that the `admin` database does not accept."""
     return ProgrammingError(
         'database "admin" accepts only admin commands, without subqueries',
         sqlstate="42601",

@@ -210,6 +210,7 @@ def _holder(store: Store, name: str) -> leased.LeasedLock | None:
 
 
 def _check_leased(mode: LockMode, ttl_s: float) -> None:
+    """Raise an error if a lock with a TTL is requested in shared mode, or its TTL is out of range."""
     if mode is LockMode.SHARED:
         raise NotSupportedError("a lock with a TTL cannot be shared")
     if not _TTL_MIN_S <= ttl_s <= TTL_MAX_S:
@@ -288,6 +289,7 @@ class Coordination(ResourceLocks):
 
 
 def _changes(cluster: Cluster, timeout_s: float | None) -> Iterator[dict[str, str]]:
+    """Yield the cluster settings now and after each change, until `timeout_s` passes without one."""
     known = cluster.configuration()
     yield known
     while True:
@@ -303,4 +305,5 @@ _MODES = {LockMode.EXCLUSIVE: Mode.EXCLUSIVE, LockMode.SHARED: Mode.SHARED}
 
 
 def _resource(name: str) -> tuple[str, str]:
+    """Return the lock manager's key for the advisory lock of this name."""
     return ("advisory", name)

@@ -76,6 +76,10 @@ class Failover:
             raise
 
     def _drain(self, node: str, timeout_s: float) -> None:
+        """Drain a node, and wait until it has handed over every group that another node can lead.
+
+        Raises OperationalError (57P03) on timeout.
+        """
         ends_s = time.monotonic() + timeout_s
         cluster_of(self._gateway).drain(node, timeout_s)
         for _ in attempts(ends_s - time.monotonic(), _POLL_S):

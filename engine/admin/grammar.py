@@ -133,6 +133,7 @@ def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], lis
 
 
 def _node(token: str, before: str) -> _Node:
+    """Convert one token of a command's notation to a grammar node: an argument or a literal word."""
     if token.startswith("'"):
         return _Argument(token.strip("'"), "string")
     if token.endswith("[, …]"):

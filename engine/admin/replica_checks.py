@@ -138,6 +138,10 @@ def _group_checks(state: GroupState, answer: Sequence[Row] | Error | None) -> li
 def _compared(
     node: str, replica: ReplicaChecksums | None, primary: ReplicaChecksums, *, is_group: bool
 ) -> ReplicaCheck:
+    """Compare a replica's checksums with the primary's, and return its differences and counts.
+
+    A replica of None is reported as absent.
+    """
     if replica is None:
         return ReplicaCheck(node, primary.position, 0, 0, None)
     found, expected = replica.checksums, primary.checksums

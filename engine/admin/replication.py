@@ -213,6 +213,7 @@ def _wait_for_group(groups: Groups, name: str, nodes: Sequence[str], timeout_s: 
 
 
 def _not_in_group(node: str, group: str) -> ProgrammingError:
+    """Return the error (42704) for a node that is not a member of a replication group."""
     return ProgrammingError(
         f'node "{node}" is not a member of group "{group}"',
         sqlstate="42704",

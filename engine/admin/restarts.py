@@ -55,6 +55,7 @@ def restart_nodes(gateway: Gateway, names: Sequence[str] | None, timeout_s: floa
 
 @contextmanager
 def _restart_lock(gateway: Gateway) -> Iterator[None]:
+    """Hold the cluster-wide lock of rolling restarts. Raises OperationalError (55006) if it is taken."""
     store = cluster_of(gateway).store
     with RenewedLease(store, _LEASE_S) as lease:
         if not store.commit(Transaction((absent(_KEY),), (Put(_KEY, b"", lease.id),))).succeeded:
@@ -68,7 +69,10 @@ def _restart_lock(gateway: Gateway) -> Iterator[None]:
 
 
 def _wait_for_replicas(gateway: Gateway, timeout_s: float, restarted: Sequence[str]) -> None:
-    """Return when all replicas on other nodes, and those of groups on this one, have caught up."""
+    """Wait until the replicas on other nodes, and those of groups on this one, answer a strong read.
+
+    Raises OperationalError (55000) on timeout.
+    """
     cluster, groups, ends_at = cluster_of(gateway), gateway.groups, time.monotonic() + timeout_s
     client = Client(node=cluster.node)
     readers: dict[str, Callable[[], PrimarySession]] = {

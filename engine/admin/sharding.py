@@ -155,7 +155,7 @@ class Sharding:
     def shard_for_expressions(
         self, name: Name, expressions: Sequence[str], parameters: Parameters = None
     ) -> Placement:
-        """Evaluate SQL expressions as a shard key, and return its shard like `shard_for`."""
+        """Evaluate SQL expressions as a shard key, and return the placement of the shard that it maps to."""
         found = self._find(name)
         table = found.table if isinstance(found, DistributedTable) else found
         kinds = [column.type for column in table.strategy.key]
@@ -175,6 +175,7 @@ class Sharding:
         return self._placement(found, table.strategy.shard_of(values))
 
     def _find(self, name: Name) -> Table | DistributedTable:
+        """Return the local or distributed table of this name. Raises ProgrammingError (42P01)."""
         parts = _parts(name)
         found = self._gateway.find_table(parts) or self._gateway.find_grouped(parts)
         if found is None:
@@ -186,10 +187,12 @@ class Sharding:
         return found
 
     def _all(self) -> list[Table | DistributedTable]:
+        """Return all listed tables of the catalog, each distributed one as its `DistributedTable`."""
         catalog = self._gateway.catalog
         return [catalog.grouped.get(table.key, table) for table in catalog.listed_tables()]
 
     def _described(self, tables: Sequence[Table | DistributedTable]) -> list[TableInfo]:
+        """Return a `TableInfo` for each table, with its shards and their row counts."""
         shards = self._shard_rows(tables)
         found: list[TableInfo] = []
         for one in tables:
@@ -229,6 +232,7 @@ class Sharding:
         )
 
     def _placement(self, one: Table | DistributedTable, number: int) -> Placement:
+        """Return where a table's shard of this number is stored: in a local file or a replication group."""
         if isinstance(one, DistributedTable):
             return _in_group(self._gateway, one, one.groups[number])
         home = self._gateway.catalog.shard(one.placements[number])

@@ -106,13 +106,16 @@ Strategy = Hash | ConsistentHash | Range | Directory | Evenly | Reference
 
 
 def _columns(key: Key) -> str:
+    """Return the columns of a shard key as a comma-separated SQL list."""
     return name_list([key] if isinstance(key, str) else key)
 
 
 def _shards(count: int | None) -> str:
+    """Return the clause ` SHARDS n`, or "" for the default count (None)."""
     return "" if count is None else f" SHARDS {count}"
 
 
 def _values(key: Key, bound: Any) -> str:
+    """Return a range bound as comma-separated SQL literals, one per key column."""
     is_single = isinstance(key, str) or (len(key) == 1 and not isinstance(bound, (list, tuple)))
     return ", ".join(map(sql_literal, [bound] if is_single else bound))

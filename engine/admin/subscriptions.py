@@ -108,4 +108,5 @@ class Subscriptions:
         raise QueryCanceledError(f'subscription "{name}" has not caught up in time', detail=status.error)
 
     def _alter(self, name: str, action: str) -> None:
+        """Run ALTER SUBSCRIPTION with the given action, in a new session."""
         execute_alone(self._open, f"ALTER SUBSCRIPTION {quote_identifier(name)} {action}")

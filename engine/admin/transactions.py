@@ -45,6 +45,7 @@ class OpenTransaction:
         self._end("ROLLBACK")
 
     def _end(self, verb: str) -> None:
+        """Run COMMIT or ROLLBACK, and close the session even if that fails."""
         self._ended = True
         try:
             self._session.execute(verb)

@@ -153,9 +153,10 @@ class Archiver:
                 self._gateway.shared(Companions).back_up(is_whole=False)
 
     def capture(self, changed: Callable[[str], str]) -> None:
-        """Change `ArchiveSettings.capture`, on the primary, while no open transaction has written.
+        """Change which tables' row changes are captured, on the primary, while no open transaction has written.
 
-        Raises errors.Error, including LockTimeoutError instead of blocking writers behind a long transaction.
+        `changed` maps the old setting to the new one. Raises errors.Error, including LockTimeoutError instead of
+        blocking writers behind a long transaction.
         """
         gateway = self._gateway
         if gateway.transactions.would_delay_ddl():
@@ -254,6 +255,7 @@ class Archiver:
             self._thread.join(_STOP_WAIT_S)
 
     def _directory(self) -> Path:
+        """Return the data directory's path. Raises NotSupportedError for an in-memory database."""
         if self._gateway.directory is None:
             raise NotSupportedError(
                 "an in-memory database has no WAL and cannot be archived",
@@ -262,6 +264,7 @@ class Archiver:
         return self._gateway.directory.path
 
     def _source(self) -> Source | None:
+        """Return the log to archive: a cluster's Raft log, or else the merged WAL, or None if that is not set up."""
         log = self._gateway.transactions.cluster_log
         return JournalSource(log.journal) if isinstance(log, ClusterLog) else self._gateway.merged_logs
 
@@ -291,6 +294,7 @@ class Archiver:
             raise
 
     def _begin(self, settings: ArchiveSettings) -> None:
+        """Start WAL shipping and the backup thread for a timeline. Raises 55000 in a copied data directory."""
         spool = Spool(self._directory(), settings.timeline)
         source = None if spool.is_copy else self._source()
         if source is None:
@@ -304,6 +308,7 @@ class Archiver:
         self._thread = start_thread(self._maintain, self._run, name="duckraft-archive", daemon=True)
 
     def _end(self, timeout_s: float) -> None:
+        """Stop archiving the current timeline, if any, allowing `timeout_s` to upload the remaining WAL."""
         run, self._run = self._run, None
         if run is not None:
             atexit.unregister(self._at_exit)
@@ -311,7 +316,7 @@ class Archiver:
             run.shipper.close(timeout_s)
 
     def _active_run(self) -> _Run:
-        """Return the current run. Raises errors.Error unless this node is the one that archives."""
+        """Return the current timeline's archiving state. Raises errors.Error unless this node archives."""
         run = self._run
         if run is None:
             raise OperationalError(self._failure, sqlstate="55000") if self._failure else _no_archive()
@@ -352,6 +357,7 @@ class Archiver:
                     self.configure(location=self._gateway.catalog.archive.location)
 
     def _check_history(self, run: _Run) -> None:
+        """Start a new timeline if the archive has diverged, and raise if commit times are far in the future."""
         self._fork_if_diverged(run)
         if (lead_us := run.source.now_us() - now_us()) > CLOCK_LEAD_US:
             raise OperationalError(
@@ -360,10 +366,12 @@ class Archiver:
             )
 
     def _do_chores(self, run: _Run) -> None:
+        """Call each registered callback that archives additional data to the timeline."""
         for chore in self.chores:
             chore(run.timeline())
 
     def _is_due(self, run: _Run) -> bool:
+        """Return whether a base backup is needed: there is none, it is too old, or a WAL gap follows it."""
         base, coverage = run.relay.base, run.relay.coverage
         if run.ended.is_set() or coverage is None:
             return False
@@ -372,6 +380,7 @@ class Archiver:
         return now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
 
     def _back_up(self, run: _Run, *, is_whole: bool = False) -> BaseBackup:
+        """Run the chores, then take and return a base backup. It fails if this node stops archiving."""
         def check() -> None:
             interruption.check()
             if run.ended.is_set():
@@ -388,10 +397,12 @@ class Archiver:
 
 
 def _timeline_of(settings: ArchiveSettings) -> Timeline:
+    """Open the archive that the settings name, and return their timeline in it."""
     return Timeline(Objects.open(settings.location, settings.key_file), settings.timeline)
 
 
 def _no_archive() -> OperationalError:
+    """Return the error (55000) for a database that has no archive configured."""
     return OperationalError(
         "the database has no archive",
         sqlstate="55000",

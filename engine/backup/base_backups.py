@@ -86,6 +86,10 @@ class Backup:
         return base
 
     def _take(self, directory: Path, *, is_whole: bool) -> BaseBackup:
+        """Upload the shard files, and return the backup's manifest with the catalog, without recording it.
+
+        Raises OperationalError (55006) if the archived WAL has a gap after the backup's start.
+        """
         start = self._start()
         before = None if is_whole else self._timeline.newest_base()
         self._known = {one.digest: one for one in self._timeline.available_pieces(before)} if before else {}
@@ -117,12 +121,17 @@ class Backup:
         return base
 
     def _start(self) -> int:
+        """Return the position at which the backup's replay starts, once the archive has the WAL from there.
+
+        Raises OperationalError (55006) on timeout.
+        """
         for _ in self._tries():
             if self._has_log_from(start := self._source.start()):
                 return start
         raise _busy("a transaction that wrote before the start of the archived WAL is still open")
 
     def _has_log_from(self, position: int) -> bool:
+        """Flush the WAL to the archive, and return whether it has no gap from this position on."""
         self._shipper.flush(_FLUSH_S)
         self._check()
         return self._shipper.relay.coverage is not None and self._shipper.relay.coverage.is_contiguous_from(
@@ -130,6 +139,7 @@ class Backup:
         )
 
     def _copy(self, store: ShardStore, directory: Path, name: str) -> ShardFile:
+        """Checkpoint a shard and upload its file in pieces, again if another checkpoint changed it meanwhile."""
         for _ in range(_COPIES):
             overruns = store.overrun_backups
             with self._checkpointed(store, name) as position, (directory / name).open("rb") as file:
@@ -166,6 +176,7 @@ class Backup:
             yield file.read(min(PIECE_BYTES, size_bytes - at))
 
     def _send(self, data: bytes) -> Piece:
+        """Upload a piece of a file unless one with the same SHA-256 is archived, and return its reference."""
         digest = hashlib.sha256(data).hexdigest()
         piece = self._known.get(digest)
         if piece is None:
@@ -177,6 +188,7 @@ class Backup:
         return piece
 
     def _tries(self) -> Iterator[None]:
+        """Yield once per attempt, with pauses, for `BUSY_TIMEOUT_S`. Raises if the backup is abandoned."""
         ends_at = time.monotonic() + BUSY_TIMEOUT_S
         while time.monotonic() < ends_at:
             self._check()
@@ -223,6 +235,7 @@ def in_parallel(work: Callable[[_T], _R], items: Iterable[_T]) -> Generator[_R, 
 
 
 def _busy(why: str) -> OperationalError:
+    """Return the retryable error (55006) for a base backup that could not be taken now."""
     return OperationalError(
         f"could not take a base backup: {why}",
         sqlstate="55006",

@@ -168,6 +168,7 @@ class ClusterArchive:
         return found
 
     def _objects(self, id_: str) -> Objects:
+        """Open the archive of the replication group with this id."""
         location = group_location(self._timeline.objects.location, self._timeline.name, id_)
         return Objects.open(location, self._key_file).patient(interruption.check)
 
@@ -191,5 +192,6 @@ def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
 
 
 def _end_us(timeline: Timeline, base: BaseBackup) -> int:
+    """Return the latest time to which a base backup can be recovered, in Unix microseconds."""
     reach = timeline.reach(base)
     return base.end_us if reach is None else reach.until_us

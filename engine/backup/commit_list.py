@@ -65,11 +65,13 @@ def last_commits(
 
 
 def _commit_actions(commit: Commit) -> list[_Action]:
+    """Return the distinct (verb, table) pairs of a commit's statements, without internal ones."""
     actions = (_statement_action(sql) for _, operation in commit.operations() for sql in _summary(operation))
     return [action for action in dict.fromkeys(actions) if action is not None]
 
 
 def _summary(operation: Operation) -> Sequence[str]:
+    """Return the beginning of an operation's SQL, or the stored summary of a prepared transaction."""
     if operation.sql == RUN_PREPARED:
         return StoredParts.of(operation).summary
     return [beginning_of(operation.sql)]
@@ -89,6 +91,7 @@ def _statement_action(sql: str) -> _Action | None:
 
 
 def _key(name: tuple[str, ...] | None) -> _Key | None:
+    """Normalize a logged table name to a lowercase (schema, name), or return None if there is no name."""
     if not name:
         return None
     *above, last = (part.lower() for part in name)
@@ -108,6 +111,7 @@ def _catalog_actions(catalog: Catalog) -> list[_Action]:
 
 
 def _format_actions(actions: list[_Action]) -> str:
+    """Format actions as text such as `INSERT orders, DELETE items`, only counting those after the eighth."""
     texts = [
         verb if key is None else f"{verb} {key[1] if key[0] == 'main' else '.'.join(key)}"
         for verb, key in actions[:_MAX_ACTIONS]

@@ -46,4 +46,5 @@ def differs(archived: Marks, own: WalRange) -> bool:
 
 
 def _marks(records: Iterable[Record]) -> Marks:
+    """Map each log record's position to its time, kind and transaction."""
     return {position: (time_us, kind, transaction) for position, time_us, kind, transaction, _ in records}

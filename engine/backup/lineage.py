@@ -47,6 +47,7 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
 
 
 def _is_of(timeline: Timeline, database_id: str) -> bool:
+    """Return whether a timeline's newest base backup is of this database. Another key gives False."""
     try:
         base = timeline.newest_base()
     except Error as error:

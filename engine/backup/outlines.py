@@ -58,6 +58,7 @@ def _parted_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list
 
 
 def _read(timeline: Timeline, keys: list[str]) -> list[Outline]:
+    """Fetch and decode the cluster outlines that are stored under these keys."""
     return [Outline.decoded(timeline.objects.get(key), key) for key in keys]
 
 

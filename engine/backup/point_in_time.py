@@ -215,6 +215,7 @@ class _ChangesToTarget:
             self.time_us = max(self.time_us, changes.until_us)
 
     def _check_is_later(self, change: Change) -> None:
+        """Raise DataError if a change cannot be compared with a target time because it is dated in the future."""
         if self._target.time_us is not None and change.time_us > now_us() + CLOCK_LEAD_US:
             raise DataError(
                 f"cannot determine whether the commit at position {change.position} precedes {self._target}: "
@@ -248,6 +249,7 @@ def _histories(objects: Objects, name: str | None) -> _Histories:
 
 
 def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _Span | None:
+    """Return the recovery window of the latest base backup before a target, or None unless it covers it."""
     base = next((base for base in reversed(bases) if target.has(base.end, base.end_us)), None)
     reach = None if base is None else timeline.reach(base)
     if base is None or reach is None or not target.is_reached(reach.last, reach.until_us):
@@ -256,6 +258,7 @@ def _span(timeline: Timeline, bases: Sequence[BaseBackup], target: Target) -> _S
 
 
 def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
+    """Return whether a recovery window is on an earlier timeline of the same database that `last` replaced."""
     if one is last or one.base.database_id != last.base.database_id:
         return False
     began_us = next(bases[0].end_us for timeline, bases in histories if timeline is last.timeline)
@@ -263,6 +266,7 @@ def _is_past(one: _Span, last: _Span, histories: _Histories) -> bool:
 
 
 def _not_covered(objects: Objects, histories: _Histories, target: Target) -> DataError:
+    """Return the error for a target outside the archive, with the recovery windows as its detail."""
     spans: list[_Span] = []
     for timeline, bases in histories:
         for base in bases:
@@ -278,6 +282,7 @@ def _not_covered(objects: Objects, histories: _Histories, target: Target) -> Dat
 
 
 def _describe_spans(spans: Sequence[_Span]) -> str:
+    """Return a line of text for each recovery window, with its timeline and time range."""
     return "\n".join(
         f"Timeline {one.timeline.name} covers {format_time(one.base.end_us)} to {format_time(one.reach.until_us)}."
         for one in spans

@@ -152,6 +152,7 @@ class Relay:
         return now_s - self._behind_s < REPLICA_WAIT_S and waiting_bytes < REPLICA_WAIT_BYTES
 
     def _spool_segment(self, segment: Segment, data: bytes, whole_s: float) -> None:
+        """Add a segment to the spool, first dropping the oldest ones if it is too large, which leaves a gap."""
         while self.spool.is_too_large and (waiting := self.spool.waiting):
             self._remove(waiting[0])
             log.warning(
@@ -166,10 +167,12 @@ class Relay:
         self.last_cut, self._cut_s = segment, whole_s
 
     def _remove(self, segment: Segment) -> None:
+        """Delete a segment from the local spool, and forget when it was cut."""
         self.spool.remove(segment)
         self._times_s.pop(segment, None)
 
     def _put(self, timeline: Timeline, segment: Segment) -> None:
+        """Upload one spooled segment to the archive."""
         timeline.objects.put_packed(timeline.key(segment), self.spool.read(segment))
 
     def _refresh_coverage(self, timeline: Timeline, *, sends: bool) -> None:

@@ -44,7 +44,7 @@ class ArchiveReplayer:
     """
 
     def __init__(self, gateway: Gateway, base: BaseBackup) -> None:
-        """Use `open`."""
+        """Start at the base backup's positions. Callers use `open`, which fetches and attaches the files."""
         self.gateway = gateway
         self.commits = 0
         self._positions = {file.number: file.position for file in base.files}
@@ -134,6 +134,10 @@ class ArchiveReplayer:
         self.close()
 
     def _commit(self, commits: Sequence[Commit]) -> None:
+        """Replay commits on the shards that lack them, in one transaction each, or singly if that fails.
+
+        The shards are checkpointed when enough changes have accumulated.
+        """
         by_shard: dict[int, list[Commit]] = {}
         for commit in commits:
             for number in commit.shards:
@@ -156,6 +160,7 @@ class ArchiveReplayer:
             self._unwritten_bytes = 0
 
     def _run_alone(self, number: int, commit: Commit) -> None:
+        """Replay one commit on one shard. Raises LogDamagedError if the commit itself cannot be applied."""
         try:
             self._run(number, [commit])
         except Error as error:
@@ -171,6 +176,7 @@ class ArchiveReplayer:
             ) from error
 
     def _run(self, number: int, commits: Sequence[Commit]) -> None:
+        """Replay commits on one shard in a single DuckDB transaction, and advance the shard's position."""
         interruption.check()
         connection = self._connections.get(number)
         if connection is None:

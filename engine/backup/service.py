@@ -58,7 +58,7 @@ class BackupService:
         return [_info(timeline, base) for timeline in self._timelines() for base in timeline.bases()]
 
     def back_up(self, *, is_full: bool) -> BackupInfo:
-        """Take a base backup."""
+        """Take a base backup, and return its description. With `is_full`, it reuses no earlier pieces."""
         base = self._archiver.back_up(is_whole=is_full)
         return _info(self._archiver.timeline(), base)
 
@@ -84,10 +84,12 @@ class BackupService:
             return restore_table(self._gateway, self._open_session, self._timelines(), target, table, name)
 
     def _timelines(self) -> list[Timeline]:
+        """Return the archive's timelines that belong to this database, from the oldest to the current one."""
         return own_timelines(self._archiver.timeline(), self._gateway.catalog.database_id)
 
 
 def _info(timeline: Timeline, base: BaseBackup) -> BackupInfo:
+    """Describe a base backup for SHOW BACKUPS. Its recovery window has no end if its WAL is incomplete."""
     reached = timeline.reach(base)
     is_whole = reached is not None and reached.last >= base.end
     return BackupInfo(

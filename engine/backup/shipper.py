@@ -83,17 +83,20 @@ class Shipper:
         relay.end()
 
     def _await_sending(self) -> None:
+        """Wake the upload thread, and wait up to 50 ms for it to finish an attempt."""
         with self._sent:
             self._more.set()
             self._sent.wait(_WAIT_S)
 
     def _keep_cutting(self) -> None:
+        """Write newly committed WAL to the spool every second, and wake the upload thread, until closed."""
         while not self._closed.wait(INTERVAL_S):
             with self._error_tracker.noted("spool"):
                 self.relay.cut()
             self._more.set()
 
     def _keep_sending(self) -> None:
+        """Upload the spooled segments whenever woken, and record failures, until closed."""
         while not self._closed.is_set():
             with self._error_tracker.noted("send"):
                 self.relay.send(self._timeline())

@@ -75,18 +75,26 @@ class JournalSource:
         return status.leads and self._journal.is_open(status.term)
 
     def now_us(self) -> int:
+        """Return the Raft log clock's next timestamp, which is later than those of all records so far."""
         return self._journal.clock.next_us()
 
     def beginning(self) -> int:
+        """Return the Raft index after which a timeline created now would begin."""
         return self.start()
 
     def advance_to(self, time_us: int) -> None:
+        """Advance the Raft log's clock, so that future records have later timestamps than `time_us`."""
         self._journal.clock.advance_to(time_us)
 
     def waiting_bytes(self, after: int) -> int:
+        """Return the size of the Raft log entries after an index."""
         return self._journal.bytes_after(after)
 
     def stretch(self, after: int) -> WalRange:
+        """Return the committed records after a Raft index, or after the snapshot if those are gone.
+
+        The range's `until_us` is 0 unless this node has confirmed that it still leads.
+        """
         journal, confirmed = self._journal, None
         with journal.appending:  # Under this lock, all records with earlier timestamps are in the log.
             time_us = self.now_us()
@@ -105,18 +113,23 @@ class JournalSource:
         return WalRange(after, last, until_us, _records(entries))
 
     def release(self, position: int) -> None:
+        """Mark the Raft log as archived up to an index, so that those entries may be discarded."""
         self._journal.archived = position
 
     def start(self) -> int:
+        """Return a Raft index before all records of transactions that are not yet applied here."""
         return self._journal.needed_from() - 1
 
     def position_of(self, store: ShardStore) -> int:
+        """Return the Raft index up to which a shard has applied all commits."""
         return store.applied
 
     def position_of_catalog(self, catalog: Catalog) -> int:
+        """Return the Raft index at which a catalog was logged."""
         return catalog.position
 
     def end(self) -> None:
+        """Stop retaining Raft log entries for the archive."""
         self._journal.archived = None
 
 
@@ -128,6 +141,7 @@ def _ends_record(entry: Entry) -> bool:
 
 
 def _records(entries: Sequence[Entry]) -> Iterator[Record]:
+    """Convert Raft log entries to archive records, joining split ones. An empty entry becomes RESTART."""
     parts: list[bytes] = []
     for entry in entries:
         if entry.kind is EntryKind.EMPTY:
@@ -141,6 +155,7 @@ def _records(entries: Sequence[Entry]) -> Iterator[Record]:
 
 
 def _record(entry: Entry, parts: Sequence[bytes]) -> Iterator[Record]:
+    """Yield the archive record of a Raft entry and its earlier parts, or nothing if its kind is not archived."""
     kind, transaction = records.head_of(entry.data)
     # An ABORT may follow the parts of another record whose last entry was rejected.
     if kind is records.Kind.ABORT:

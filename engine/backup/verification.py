@@ -31,7 +31,11 @@ _SHOWN = 20
 
 
 def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup: str | None) -> Verification:
-    """Implement `Backups.verify`. `own` lists the database's timelines, the current one last. Raises errors.Error."""
+    """Restore a base backup to a scratch folder, and compare its checksums with the running database's.
+
+    `own` lists the database's timelines, the current one last. A backup of an earlier one is only restored. Raises
+    errors.Error.
+    """
     timeline, base = _named(own, backup)
     position, expected = None, None
     if timeline == own[-1]:
@@ -55,6 +59,7 @@ def verify(gateway: Gateway, archiver: Archiver, own: Sequence[Timeline], backup
 
 
 def _named(own: Sequence[Timeline], backup: str | None) -> tuple[Timeline, BaseBackup]:
+    """Return the timeline and base backup of an id, or the newest for None. Raises errors.Error."""
     for timeline in own[-1:] if backup is None else own:
         for id_ in reversed(timeline.base_ids()):
             if backup in (None, id_):
@@ -81,6 +86,7 @@ def _live_checksums(gateway: Gateway, archiver: Archiver) -> tuple[int, Checksum
 
 
 def _checksums(snapshot: ChecksumSnapshot) -> Checksums:
+    """Compute a snapshot's table checksums, stopping if the current statement is canceled."""
     with interruption.wake_on_cancel(snapshot.cancel):
         return snapshot.checksums()
 
@@ -97,6 +103,7 @@ def _unsettled(catalog: Catalog) -> set[str]:
 
 
 def _compare(base: BaseBackup, found: Checksums, expected: Checksums, unsettled: set[str]) -> None:
+    """Raise LogDamagedError if restored checksums differ from the live ones, except for `unsettled` tables."""
     parts = (part for part in sorted({*found, *expected}) if part.table.lower() not in unsettled)
     differing = [part for part in parts if found.get(part) != expected.get(part)]
     if differing:
@@ -109,6 +116,7 @@ def _compare(base: BaseBackup, found: Checksums, expected: Checksums, unsettled:
 
 
 def _difference(part: TablePart, found: Checksums, expected: Checksums) -> str:
+    """Describe a table's checksum mismatch on one shard in one line, revealing only row counts."""
     restored, running = (f"{one[part].rows} rows" if part in one else "no table" for one in (found, expected))
     summary = (
         f"{restored} with different values" if restored == running else f"{restored}, expected {running}"

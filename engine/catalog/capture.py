@@ -117,4 +117,5 @@ def digest(value: object) -> str:
 
 
 def _typed(columns: Iterable[Column]) -> set[tuple[str, str]]:
+    """Return the set of the columns' (name, type) pairs."""
     return {(one.name, one.type) for one in columns}

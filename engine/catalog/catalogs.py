@@ -118,6 +118,7 @@ class Catalogs:
         self._saved_ahead = catalog
 
     def _save(self, catalog: Catalog) -> None:
+        """Write a catalog to the store. A standby rejects any change but that of the archive settings."""
         known = self.in_force
         if known.standby is not None and replace(catalog, archive=known.archive) != known:
             raise standby_write_error()

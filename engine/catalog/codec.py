@@ -81,7 +81,7 @@ class MalformedCatalogError(ValueError):
 
 
 def catalog_pieces(catalog: Catalog, *encoders: json.JSONEncoder) -> Iterator[tuple[bytes, ...]]:
-    """Yield what each encoder makes of `catalog_to_json`, without encoding an unchanged table again.
+    """Yield the catalog's JSON text for each encoder, without encoding an unchanged table again.
 
     The text comes in pieces, because joining them would be most of the work.
     """
@@ -161,17 +161,20 @@ def catalog_from_json(value: Any) -> Catalog:
 
 
 def _options_to_json(options: Mapping[tuple[str, str], TableOptions]) -> list[dict[str, Any]]:
+    """Encode table options as a sorted list of JSON objects, each with its table's schema and name."""
     return [
         {"schema": schema, "name": name, **_to_json(one)} for (schema, name), one in sorted(options.items())
     ]
 
 
 def _options_from_json(value: Any) -> tuple[tuple[str, str], TableOptions]:
+    """Decode one JSON entry of table options into the table's key and its `TableOptions`."""
     key = _field(value, "schema", str), _field(value, "name", str)
     return key, _from_json(TableOptions, value)
 
 
 def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:
+    """Encode the undo levels of a transaction's uncommitted DDL as a JSON object."""
     levels = [
         {
             "before": catalog_to_json(level.before),
@@ -184,6 +187,7 @@ def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:
 
 
 def _uncommitted_from_json(value: Any) -> Uncommitted:
+    """Decode the undo levels of uncommitted DDL. Raises MalformedCatalogError, also if there are none."""
     levels = tuple(
         Level(
             catalog_from_json(_field(level, "before", dict)),
@@ -198,6 +202,7 @@ def _uncommitted_from_json(value: Any) -> Uncommitted:
 
 
 def _to_json(value: Any) -> Any:
+    """Convert a dataclass, sequence, enum or scalar to JSON values, omitting empty optional fields."""
     if isinstance(value, StrEnum):
         return value.value
     if value is None or isinstance(value, (str, int, float)):
@@ -217,7 +222,7 @@ def _to_json(value: Any) -> Any:
 
 
 def _from_json(kind: Any, value: Any) -> Any:
-    """Return the value of this type that `_to_json` has encoded."""
+    """Decode a JSON value as the given type, recursively. Raises MalformedCatalogError on a mismatch."""
     if type(value) is kind or (kind is float and type(value) is int):
         return value
     if kind is Table:
@@ -262,6 +267,7 @@ def _kinds_in(kind: Any) -> dict[str, Any]:
 
 
 def _access_from_json(value: Any) -> Access:
+    """Decode the roles, grants and owners from JSON. Raises MalformedCatalogError."""
     try:
         return access_from_json(value)
     except (ValueError, KeyError, TypeError) as error:
@@ -269,6 +275,7 @@ def _access_from_json(value: Any) -> Access:
 
 
 def _alerts_to_json(rules: AlertRules) -> dict[str, Any]:
+    """Encode the defined, dropped and silenced alerts and the webhook as a JSON object."""
     return {
         "defined": _to_json(rules.defined),
         "dropped": sorted(rules.dropped),
@@ -278,6 +285,7 @@ def _alerts_to_json(rules: AlertRules) -> dict[str, Any]:
 
 
 def _alerts_from_json(value: Any) -> AlertRules:
+    """Decode the alert rules, silences and webhook from JSON. Raises MalformedCatalogError."""
     silenced = _field(value, "silenced", list)
     return AlertRules(
         defined=_from_json(tuple[AlertRule, ...], _field(value, "defined", list)),
@@ -306,6 +314,7 @@ def table_from_json(value: Any) -> Table:
 
 
 def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
+    """Encode a distributed table, with its groups and any pending DDL, as a JSON object."""
     made_by = {"made_by": list(one.made_by)} if one.made_by else {}
     change = {} if one.change is None else {"change": _to_json(one.change)}
     # Format 8 does not record whether a user placed a table, so pinned is the default and other tables are marked.
@@ -315,6 +324,7 @@ def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
 
 
 def _grouped_from_json(value: Any) -> DistributedTable:
+    """Decode a distributed table from JSON. It is pinned unless it is marked `is_free`."""
     return DistributedTable(
         replace(table_from_json(_field(value, "table", dict)), is_pinned=not _flag(value, "is_free")),
         _from_json(tuple[str, ...], _field(value, "groups", list)),
@@ -324,11 +334,13 @@ def _grouped_from_json(value: Any) -> DistributedTable:
 
 
 def _pending_to_json(pending: PendingChange) -> dict[str, Any]:
+    """Encode pending DDL as a JSON object with its number and each shard's statements."""
     statements = [{"shard": number, "sql": list(texts)} for number, texts in pending.statements]
     return {"number": pending.number, "statements": statements}
 
 
 def _pending_from_json(value: Any) -> PendingChange:
+    """Decode the number and per-shard statements of pending DDL. Raises MalformedCatalogError."""
     return PendingChange(
         number=_field(value, "number", int),
         statements=tuple(

@@ -34,4 +34,5 @@ def are_alike(one: Strategy, other: Strategy) -> bool:
 
 
 def _without_names(strategy: Strategy) -> str:
+    """Return a strategy as canonical JSON text, with its key columns' types but not their names."""
     return json.dumps({**strategy.to_json(), "key": [column.type for column in strategy.key]}, sort_keys=True)

@@ -160,6 +160,7 @@ def _default(shape: Shape, shards: int) -> Strategy:
 
 
 def _directory(clause: ShardClause, key: tuple[KeyColumn, ...], evaluate: Evaluate) -> DirectoryStrategy:
+    """Build the strategy of SHARD BY DIRECTORY, evaluating the values that are listed for each shard."""
     if len(key) != 1:
         return DirectoryStrategy(key, 1, (), 0)  # The constructor raises the error for several columns.
     kind = key[0].type
@@ -220,6 +221,7 @@ def _colocated_strategy(
 
 
 def _key_column(name: str, columns: dict[str, Column], clause: ShardClause) -> KeyColumn:
+    """Return the name and type of a shard key column. Raises ProgrammingError (42703) if it is unknown."""
     column = columns.get(name.lower())
     if column is None:
         raise ProgrammingError(
@@ -234,6 +236,7 @@ def _key_column(name: str, columns: dict[str, Column], clause: ShardClause) -> K
 def _evaluated(
     bound: tuple[str, ...], key: Sequence[KeyColumn], clause: ShardClause, evaluate: Evaluate
 ) -> tuple[Any, ...]:
+    """Evaluate a range bound's expressions as the key's types. Raises ProgrammingError for a wrong count."""
     if len(bound) != len(key):
         raise ProgrammingError(
             f"the range bound ({', '.join(bound)}) has {len(bound)} values for {len(key)} key columns",
@@ -244,6 +247,7 @@ def _evaluated(
 
 
 def _check_counts(clause: ShardClause, strategy: Strategy) -> None:
+    """Raise ProgrammingError (42P17) if SHARDS n contradicts the strategy's shard count."""
     if clause.shards is not None and clause.shards != strategy.shard_count:
         raise ProgrammingError(
             f"SHARDS {clause.shards} conflicts with the sharding clause, which defines "

@@ -136,6 +136,10 @@ def planner_catalog(
 
 
 def _planned(one: DistributedTable, places: Mapping[str, int]) -> Table:
+    """Return a distributed table as the planner sees it: one shard per group, numbered by `places`.
+
+    A reference table that some of these groups lack becomes a single shard in one that has it.
+    """
     if one.table.is_reference:
         if places.keys() <= set(one.groups):
             return replace(one.table, placements=(REFERENCE_SHARD,))

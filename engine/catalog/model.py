@@ -193,6 +193,10 @@ class Table:
         return next((one for one in self.indexes if one.name.lower() == name.lower()), None)
 
     def _is_local(self, key: UniqueKey) -> bool:
+        """Return whether each shard can check a unique key alone: it is immediate and has the shard key.
+
+        This is never so for a partial key, a distributed table, or one without bare shards.
+        """
         is_immediate = not (key.condition or key.deferrable)
         return (
             is_immediate and self.has_bare_shards and not self.is_distributed and self.colocates(key.columns)
@@ -335,6 +339,7 @@ class Comment:
 
     @property
     def _begin(self) -> str:
+        """Return the start of the comment's statement: COMMENT ON with the object's kind and quoted name."""
         parts = (self.schema, self.name, self.column) if self.column else (self.schema, self.name)
         return f"COMMENT ON {self.kind} {'.'.join(map(quote_identifier, parts))}"
 
@@ -422,7 +427,7 @@ class Catalog:
         return found if found is not None and found.state is TableState.READY else None
 
     def table_with_index(self, schema: str, name: str) -> Table | None:
-        """Return the READY table that has an index of this name among its `indexes`."""
+        """Return the READY table that has a catalog-only index of this name, or None."""
         indexed = (one for one in self.tables.values() if one.indexes and one.state is TableState.READY)
         return next((one for one in indexed if one.key[0] == schema.lower() and one.index(name)), None)
 
@@ -470,6 +475,7 @@ class Catalog:
         return replace(self, version=version, tables=tables)
 
     def without_table(self, table: Table) -> Catalog:
+        """Return the next catalog version without this local table."""
         tables = {key: value for key, value in self.tables.items() if key != table.key}
         return replace(self, version=self.version + 1, tables=tables)
 

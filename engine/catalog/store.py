@@ -255,11 +255,13 @@ def _relies_on_bare_shards(catalog: Catalog) -> bool:
 
 
 def _has_sort_keys(catalog: Catalog) -> bool:
+    """Return whether any table or incremental view has a sort key."""
     options = (*catalog.options.values(), *committed_options(catalog).values())
     return any(one.sort_key for one in options) or any(table.sort_key for table in catalog.listed_tables())
 
 
 def _has_distributed_rules(catalog: Catalog) -> bool:
+    """Return whether a trigger, or a key that duckraft enforces, involves a distributed table."""
     used = {table.key for table in catalog.listed_tables() if table.enforced_keys}
     used.update(key.parent_key for table in catalog.ready_tables() for key in table.foreign_keys)
     used.update(name[1:] for one in triggers_of(catalog) for name in (one.table, *one.definition.needs))
@@ -308,10 +310,12 @@ def _decode_with_format(raw: bytes) -> tuple[int, Catalog]:
 
 
 def _envelope(number: int, body: Any) -> bytes:
+    """Return the exact bytes that a catalog file has for this format number and JSON body."""
     return _enclosed(number, [_AS_STORED.encode(body).encode()], [_CANONICAL.encode(body).encode()])
 
 
 def _enclosed(number: int, stored: Iterable[bytes], canonical: Iterable[bytes]) -> bytes:
+    """Wrap an encoded catalog in the file's outer JSON object, with its checksum and format number."""
     head = f'{{"checksum": "{_checksum(number, canonical)}", "format": {number}, "catalog": '
     return b"".join([head.encode(), *stored, b"}\n"])
 

@@ -172,7 +172,11 @@ class MirroredTable:
         )
 
     def with_source(self, now: SourceTable) -> MirroredTable:
-        """Adopt a definition. If the publication's options were changed, deletes may have been left out on purpose."""
+        """Return the record with the publisher's current definition of the table.
+
+        It starts to keep rows if the publication's options were changed, since deletes may have been left out on
+        purpose.
+        """
         before = self.source
         was_altered = before.membership == now.membership and before.options_version not in (
             "",

@@ -60,6 +60,7 @@ def with_triggers(catalog: Catalog, triggers: list[Trigger]) -> Catalog:
 
 @lru_cache(maxsize=1024)
 def _trigger(definition: Definition) -> Trigger:
+    """Parse a catalog definition into a `Trigger`, with caching. Raises InternalError if it is unreadable."""
     parts = parse_trigger(definition.sql)
     if parts is None:
         raise InternalError(f"the catalog has a trigger that cannot be read: {definition.sql}")

@@ -110,10 +110,12 @@ def _states(catalog: Catalog) -> list[Catalog]:
 
 
 def _is_same(one: Table, other: Table) -> bool:
+    """Return whether two tables are equal apart from their versions."""
     return one is other or replace(one, version=other.version) == other
 
 
 def _changed_definitions(catalog: Catalog) -> set[Definition]:
+    """Return the old and new definitions of views, macros and so on that uncommitted DDL has changed."""
     first, *later = _states(catalog)
     return {one for state in later for one in {*state.definitions} ^ {*first.definitions}}
 
@@ -188,6 +190,7 @@ def redefined(before: Catalog, after: Catalog) -> set[Key]:
 
 
 def _storage(table: Table | None) -> object:
+    """Return a table's columns, placements and shard key for comparison, or None for no table."""
     return None if table is None else (table.columns, table.placements, table.strategy.key)
 
 

@@ -27,6 +27,7 @@ _EXAMPLE = (
 
 
 def _alerting(call: Call) -> Alerting:
+    """Return the alert API for a command, with the calling user as the owner of new rules."""
     member = call.gateway.sessions.find(call.session)
     if member is None or member.client.protocol == EMBEDDED:
         return Alerting(call.gateway, call.execute)
@@ -35,6 +36,7 @@ def _alerting(call: Call) -> Alerting:
 
 
 def _name(call: Call) -> str:
+    """Return the command's alert name. Raises ProgrammingError if it is schema-qualified."""
     *schema, name = call.arguments.names["name"]
     if schema:
         raise ProgrammingError("alert name cannot be schema-qualified", sqlstate="42601")
@@ -42,11 +44,13 @@ def _name(call: Call) -> str:
 
 
 def _for_s(call: Call) -> float | None:
+    """Return the duration of the FOR clause in seconds, or None if the command has none."""
     given = call.arguments.strings.get("time")
     return None if given is None else milliseconds(given, "FOR") / 1000
 
 
 def _level(call: Call) -> str | None:
+    """Return the lowercase severity after LEVEL, or None if the command has none."""
     words = call.arguments.words
     return words[words.index("LEVEL") + 1].lower() if "LEVEL" in words else None
 
@@ -63,6 +67,7 @@ def _statement_positions(call: Call) -> Iterator[None]:
 
 
 def _create(call: Call) -> Result:
+    """Run CREATE [OR REPLACE] ALERT, which stores a rule, by default at the level WARNING."""
     with _statement_positions(call):
         _alerting(call).create_alert(
             _name(call),
@@ -76,6 +81,7 @@ def _create(call: Call) -> Result:
 
 
 def _alter(call: Call) -> Result:
+    """Run ALTER ALERT, which changes only the given parts of a rule."""
     with _statement_positions(call):
         _alerting(call).alter_alert(
             _name(call),
@@ -88,34 +94,41 @@ def _alter(call: Call) -> Result:
 
 
 def _drop(call: Call) -> Result:
+    """Run DROP ALERT, which removes a custom or built-in rule."""
     _alerting(call).drop_alert(_name(call), if_exists="EXISTS" in call.arguments.words)
     return Result((), "DROP ALERT")
 
 
 def _reset(call: Call) -> Result:
+    """Run RESET ALERT, which restores a built-in rule to its default."""
     _alerting(call).reset_alert(_name(call))
     return Result((), "RESET ALERT")
 
 
 def _silence(call: Call) -> Result:
+    """Run SILENCE ALERT, which suppresses an alert's notifications for a time."""
     _alerting(call).silence_alert(_name(call), _for_s(call) or 0)
     return Result((), "SILENCE ALERT")
 
 
 def _test(call: Call) -> Result:
+    """Run TEST ALERT: send a test notification, and return a row with each recipient's outcome."""
     return rows_result(_TEST_COLUMNS, list(_alerting(call).test_alert(_name(call)).items()), "TEST ALERT")
 
 
 def _show_webhook(call: Call) -> Result:
+    """Return the unmasked URL of the alert webhook as one row, with NULL if there is none."""
     return rows_result(_WEBHOOK, [(_alerting(call).alert_webhook(),)], "SHOW")
 
 
 def _set_webhook(call: Call) -> Result:
+    """Run SET GLOBAL alert_webhook, which sets the URL that receives alerts."""
     _alerting(call).set_alert_webhook(call.arguments.strings["value"])
     return Result((), "SET")
 
 
 def _reset_webhook(call: Call) -> Result:
+    """Run RESET GLOBAL alert_webhook, which removes the URL that receives alerts."""
     _alerting(call).set_alert_webhook(None)
     return Result((), "RESET")
 

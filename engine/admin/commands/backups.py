@@ -26,6 +26,7 @@ _SINCE, _COMMITS_SHOWN, _MOST_COMMITS = "1 hour ago", 100, 100_000
 
 
 def _columns(**types: str) -> tuple[Column, ...]:
+    """Build result columns from name=type arguments, spelling out TIMESTAMPTZ."""
     return tuple(
         Column(name, kind.replace("TIMESTAMPTZ", "TIMESTAMP WITH TIME ZONE")) for name, kind in types.items()
     )
@@ -59,6 +60,7 @@ def _backups(call: Call, what: str) -> Backups:
 
 
 def _configure(setting: ArchiveSetting, call: Call) -> Result:
+    """Run SET or RESET GLOBAL for an archive setting, and warn if the archive cannot be written."""
     verb = call.arguments.words[0]
     given = call.arguments.strings.get("value")
     if significant(call.text.rstrip("; \n"))[-1].upper == "DEFAULT":
@@ -83,6 +85,7 @@ def _configure(setting: ArchiveSetting, call: Call) -> Result:
 
 
 def _may_use_files(call: Call) -> bool:
+    """Return whether DuckDB's `enable_external_access` setting is on."""
     with call.gateway.internal_connection(about_rows=False) as connection:
         return bool(
             duck.rows(connection, "SELECT system.main.current_setting('enable_external_access')")[0][0]
@@ -90,11 +93,16 @@ def _may_use_files(call: Call) -> bool:
 
 
 def _back_up(call: Call) -> Result:
+    """Run BACKUP [FULL], and return a row that describes the new base backup."""
     made = _backups(call, "BACKUP").back_up(is_full="FULL" in call.arguments.words)
     return rows_result(_BACKUP, [astuple(made)], "BACKUP")
 
 
 def _verify(call: Call) -> Result:
+    """Run VERIFY BACKUP: test-restore a base backup, and return the outcome as one row.
+
+    A warning says that distributed tables, if there are any, were not verified.
+    """
     found = _backups(call, "VERIFY BACKUP").verify(call.arguments.strings.get("backup"))
     if call.gateway.catalog.grouped:
         hint = "Each replication group has its own archive. Test those with `duckraft restore`."
@@ -103,6 +111,7 @@ def _verify(call: Call) -> Result:
 
 
 def _commits(call: Call) -> Result:
+    """Run SHOW COMMITS, which lists archived commits, by default at most 100 of the last hour."""
     given = call.arguments
     limit = given.numbers.get("n", _COMMITS_SHOWN)
     if limit > _MOST_COMMITS:
@@ -122,6 +131,7 @@ def _commits(call: Call) -> Result:
 
 
 def _restore(call: Call) -> Result:
+    """Run RESTORE TABLE to a time or log position, and return its name, row count and last commit time."""
     given, backups = call.arguments, _backups(call, "RESTORE TABLE")
     if call.is_read_only:
         raise ProgrammingError("cannot execute RESTORE TABLE in a read-only transaction", sqlstate="25006")
@@ -136,11 +146,13 @@ def _restore(call: Call) -> Result:
 
 
 def _parse_time_us(call: Call, text: str) -> int:
+    """Parse a point in time, in the session's time zone, into Unix microseconds."""
     ((zone,),) = call.execute("SELECT system.main.current_setting('TimeZone')", None).fetchall()
     return parse_timestamp_us(text, zone)
 
 
 def _schema_and_name(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
+    """Resolve a table name to (schema, name). Raises NotSupportedError if it is in another database."""
     if call.gateway.is_elsewhere(name):
         raise NotSupportedError(
             f'''cannot restore "{".".join(name)}": the archive contains only tables of this database'''
@@ -149,6 +161,7 @@ def _schema_and_name(call: Call, name: tuple[str, ...]) -> tuple[str, str]:
 
 
 def _setting_commands(setting: ArchiveSetting, example: str) -> tuple[Command, Command]:
+    """Return the SET GLOBAL and RESET GLOBAL commands of one archive setting."""
     word, about = setting.name.upper(), setting.meaning[0].lower() + setting.meaning[1:]
     return (
         Command(

@@ -28,10 +28,12 @@ _CHECKS = (
 
 
 def _node(call: Call) -> str:
+    """Return the node name that was given in the command."""
     return ".".join(call.arguments.names["node"])
 
 
 def _set(call: Call) -> Result:
+    """Run SET CLUSTER, which changes a setting on all nodes. DEFAULT resets it."""
     value = call.arguments.strings["value"]
     name = ".".join(call.arguments.names["name"])
     Coordination(call.gateway, call.execute).set_cluster_setting(
@@ -41,43 +43,51 @@ def _set(call: Call) -> Result:
 
 
 def _reset(call: Call) -> Result:
+    """Run RESET CLUSTER, which restores a setting's default on all nodes."""
     name = ".".join(call.arguments.names["name"])
     Coordination(call.gateway, call.execute).set_cluster_setting(name, None)
     return Result((), "RESET")
 
 
 def _fail_over(call: Call) -> Result:
+    """Run FAILOVER to the named or best node, and return the new primary's name as one row."""
     to = _node(call) if "node" in call.arguments.names else None
     return rows_result(_PRIMARY, [(Failover(call.gateway).fail_over(to),)], "FAILOVER")
 
 
 def _drain(call: Call) -> Result:
+    """Run DRAIN NODE, which moves all leadership away from a node."""
     Failover(call.gateway).drain(_node(call))
     return Result((), "DRAIN")
 
 
 def _resume(call: Call) -> Result:
+    """Run RESUME NODE, which returns a node to service after a drain or failure."""
     Failover(call.gateway).resume(_node(call))
     return Result((), "RESUME")
 
 
 def _restart(call: Call) -> Result:
+    """Run RESTART NODE or RESTART CLUSTER, and return the nodes in the order of their restarts."""
     order = Failover(call.gateway).restart(_node(call) if "node" in call.arguments.names else None)
     return rows_result(_RESTARTED, [(node,) for node in order], "RESTART")
 
 
 def _remove(call: Call) -> Result:
+    """Run REMOVE NODE, which takes a node out of the cluster and its groups."""
     Failover(call.gateway).remove(_node(call))
     return Result((), "REMOVE")
 
 
 def _set_recovery(call: Call) -> Result:
+    """Run ALTER NODE … SET RECOVERY, which sets when a node rejoins after a failure."""
     strategy = " ".join([call.arguments.words[-1], *call.arguments.strings.values()])
     Failover(call.gateway).set_recovery(_node(call), strategy)
     return Result((), "ALTER NODE")
 
 
 def _check(call: Call) -> Result:
+    """Run CHECK REPLICAS, and return a row per replica with its differences from the primary."""
     rows = [
         (
             one.node,
@@ -94,29 +104,34 @@ def _check(call: Call) -> Result:
 
 
 def _repair(call: Call) -> Result:
+    """Run REPAIR REPLICA, which replaces a node's replica with a copy of the primary's."""
     group = _group(call) if "group" in call.arguments.names else None
     Replication(call.gateway, call.execute).repair(_node(call), group=group)
     return Result((), "REPAIR")
 
 
 def _create_group(call: Call) -> Result:
+    """Run CREATE REPLICATION GROUP, and wait until the listed nodes have joined."""
     nodes = [_identifier(text) for text in call.arguments.values["node"]]
     Replication(call.gateway, call.execute).create_group(_group(call), nodes)
     return Result((), "CREATE REPLICATION GROUP")
 
 
 def _place_group(call: Call) -> Result:
+    """Run ALTER REPLICATION GROUP, which moves a group to the listed nodes."""
     nodes = [_identifier(text) for text in call.arguments.values["node"]]
     Replication(call.gateway, call.execute).place_group(_group(call), nodes)
     return Result((), "ALTER REPLICATION GROUP")
 
 
 def _drop_group(call: Call) -> Result:
+    """Run DROP REPLICATION GROUP, which deletes a group that no table uses."""
     Replication(call.gateway, call.execute).drop_group(_group(call))
     return Result((), "DROP REPLICATION GROUP")
 
 
 def _group(call: Call) -> str:
+    """Return the command's replication group name. Raises ProgrammingError if it is schema-qualified."""
     *schema, name = call.arguments.names["group"]
     if schema:
         raise ProgrammingError("replication group name cannot be schema-qualified", sqlstate="42601")

@@ -12,21 +12,25 @@ _UNKNOWN = "42704"
 
 
 def _kill_query(call: Call) -> Result:
+    """Run KILL QUERY, which cancels the running statement of another session or transaction."""
     Activity(call.gateway).cancel(call.arguments.strings["id"], by=call.session)
     return Result((), "KILL")
 
 
 def _kill_transaction(call: Call) -> Result:
+    """Run KILL TRANSACTION, which aborts another session's transaction."""
     Activity(call.gateway).kill(call.arguments.strings["id"], by=call.session)
     return Result((), "KILL")
 
 
 def _cancel_session(call: Call) -> Result:
+    """Run CANCEL SESSION, which cancels another session's statement and leaves it connected."""
     Activity(call.gateway).cancel(call.arguments.strings["session"], by=call.session)
     return Result((), "CANCEL")
 
 
 def _end_session(call: Call) -> Result:
+    """Run KILL SESSION or TERMINATE SESSION, which rolls back and disconnects another session."""
     Activity(call.gateway).terminate(call.arguments.strings["session"], by=call.session)
     return Result((), call.arguments.words[0])
 

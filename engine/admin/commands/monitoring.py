@@ -8,6 +8,7 @@ from ..command import Call, Command
 
 
 def _reset_statements(call: Call) -> Result:
+    """Run RESET STATEMENTS, which clears this node's statement statistics."""
     call.gateway.monitor.reset_statements()
     return Result((), "RESET")
 

@@ -26,6 +26,7 @@ _BY_RANGE = "CREATE TABLE {} (k INTEGER) SHARD BY RANGE (k) (VALUES LESS THAN (1
 
 
 def _alter_command(name: str, notation: str, help_text: str, example: str, *prepares: str) -> Command:
+    """Return the HELP entry of a resharding form of ALTER TABLE."""
     return Command(
         f"ALTER TABLE table {notation} {_HOW}",
         f"{help_text} For the table's owner.",
@@ -40,6 +41,7 @@ def _alter_command(name: str, notation: str, help_text: str, example: str, *prep
 def _operator_command(
     notation: str, help_text: str, example: str, *prepares: str, refused: str = ""
 ) -> Command:
+    """Return the HELP entry of a resharding statement that needs the OPERATE privilege."""
     return Command(
         notation,
         help_text,
@@ -53,6 +55,7 @@ def _operator_command(
 
 
 def _task_command(verb: str, help_text: str) -> Command:
+    """Return the HELP entry of a statement that controls a resharding task, such as PAUSE TASK."""
     notation = f"{verb} TASK n" if verb == "WAIT FOR" else f"{verb} TASK n [NOWAIT]"
     return _operator_command(
         notation, f"{help_text} Also for the table owner.", f"{verb} TASK 99", refused="42704"

@@ -13,6 +13,7 @@ _EMBEDDED = "0A000"
 
 
 def _server(call: Call) -> ServerControl:
+    """Return the server's control interface. Raises NotSupportedError in an embedded database."""
     if call.gateway.server is None:
         raise NotSupportedError(
             f"{call.arguments.words[0]} is not supported in an embedded database",
@@ -22,21 +23,25 @@ def _server(call: Call) -> ServerControl:
 
 
 def _pause(call: Call) -> Result:
+    """Run PAUSE, which makes the server queue new statements while running ones finish."""
     _server(call).pause()
     return Result((), "PAUSE")
 
 
 def _resume(call: Call) -> Result:
+    """Run RESUME, which lets the server run the statements that PAUSE has queued."""
     _server(call).resume()
     return Result((), "RESUME")
 
 
 def _reload(call: Call) -> Result:
+    """Run RELOAD, which rereads the files in the server's options, such as certificates."""
     _server(call).reload()
     return Result((), "RELOAD")
 
 
 def _shutdown(call: Call) -> Result:
+    """Run SHUTDOWN, which stops the server, optionally once all clients have disconnected."""
     _server(call).shutdown(wait_for_clients="WAIT_FOR_CLIENTS" in call.arguments.words)
     return Result((), "SHUTDOWN")
 

@@ -20,6 +20,7 @@ _COLUMNS = (
 
 
 def _shard_of(call: Call) -> Result:
+    """Run SHOW SHARD OF, and return one row that says which shard stores the given key, and where."""
     sharding = Sharding(call.gateway, call.execute)
     name = call.arguments.names["table"]
     try:
@@ -31,6 +32,7 @@ def _shard_of(call: Call) -> Result:
 
 
 def _row(shard: Placement) -> tuple[object, ...]:
+    """Convert a shard's placement to a result row of SHOW SHARD OF."""
     return tuple(getattr(shard, column.name) for column in _COLUMNS)
 
 

@@ -67,6 +67,7 @@ _EXAMPLES = {
 
 
 def _command(word: str, table: str, help_text: str) -> Command:
+    """Return the registry entry of the SHOW command that lists a system table."""
     shown = f"SHOW {_SPELT.get(word, word.upper())}"
     return Command(
         f"{shown} {'[FROM table] ' if word == 'shards' else ''}{_TAIL}",

@@ -16,6 +16,7 @@ _COLUMNS = (Column("position", "BIGINT"), Column("as_of", "TIMESTAMP WITH TIME Z
 
 
 def _promote(call: Call) -> Result:
+    """Run PROMOTE: make this standby writable, and return the log position and time that it reached."""
     if call.in_transaction:
         raise ProgrammingError(
             "PROMOTE cannot run inside a transaction block",

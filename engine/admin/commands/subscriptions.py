@@ -26,6 +26,7 @@ _TRUTHS = {"true": True, "on": True, "1": True, "false": False, "off": False, "0
 
 
 def _control(call: Call) -> SubscriptionControl:
+    """Return the subscription service. Raises ProgrammingError in a transaction or read-only session."""
     verb = " ".join(call.arguments.words[:2])
     if call.in_transaction:
         raise ProgrammingError(
@@ -39,6 +40,7 @@ def _control(call: Call) -> SubscriptionControl:
 
 
 def _name(call: Call) -> str:
+    """Return the command's subscription name in lowercase. Raises ProgrammingError if it is qualified."""
     *schema, name = call.arguments.names["name"]
     if schema:
         raise ProgrammingError("subscription name cannot be schema-qualified", sqlstate="42601")
@@ -46,11 +48,13 @@ def _name(call: Call) -> str:
 
 
 def _user(call: Call) -> str:
+    """Return the calling session's user name, or "" if it has none."""
     member = call.gateway.sessions.find(call.session)
     return "" if member is None else member.client.user
 
 
 def _options(call: Call, known: Collection[str]) -> dict[str, str]:
+    """Parse the WITH options into values by name. Raises NotSupportedError for a name not in `known`."""
     options = {}
     for text in call.arguments.values.get("option", ()):
         words = Words(text, "")
@@ -69,23 +73,27 @@ def _options(call: Call, known: Collection[str]) -> dict[str, str]:
 
 
 def _boolean_option(options: dict[str, str], name: str, default: str = "true") -> bool:
+    """Return an option's value, or its default, as a bool. Raises ProgrammingError (22023)."""
     if (found := _TRUTHS.get(options.get(name, default).lower())) is None:
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
     return found
 
 
 def _stops(options: dict[str, str]) -> bool:
+    """Return whether `on_schema_change` is 'stop', not 'follow'. Raises ProgrammingError (22023)."""
     if (value := options.get("on_schema_change", "follow").lower()) not in ("follow", "stop"):
         raise ProgrammingError("on_schema_change must be 'follow' or 'stop'", sqlstate="22023")
     return value == "stop"
 
 
 def _verify(call: Call) -> Result:
+    """Run VERIFY SUBSCRIPTION, and return a row per table that compares it with the publisher's."""
     rows = [astuple(one) for one in _control(call).verify(_name(call))]
     return Result(_VERIFIED, "VERIFY SUBSCRIPTION", rows=rows, rowcount=len(rows))
 
 
 def _create(call: Call) -> Result:
+    """Run CREATE SUBSCRIPTION, which sets up a mirror of PostgreSQL publications."""
     options = _options(
         call,
         (
@@ -116,6 +124,7 @@ def _create(call: Call) -> Result:
 
 
 def _alter(call: Call) -> Result:
+    """Run ALTER SUBSCRIPTION: enable, disable, refresh or reconfigure it, or give up its slot."""
     control, name = _control(call), _name(call)
     match call.arguments.words[2]:
         case "ENABLE" | "DISABLE" as word:
@@ -139,6 +148,7 @@ def _alter(call: Call) -> Result:
 
 
 def _drop(call: Call) -> Result:
+    """Run DROP SUBSCRIPTION. With IF EXISTS, a missing subscription only causes a notice."""
     control, name = _control(call), _name(call)
     if "EXISTS" in call.arguments.words and all(
         one.name != name for one in call.gateway.catalog.subscriptions

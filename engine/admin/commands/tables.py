@@ -28,6 +28,7 @@ _COLUMNS = (
 
 
 def _check(call: Call) -> Result:
+    """Run CHECK TABLE, and return the violation count of each unique key, foreign key and the key maps."""
     name = call.arguments.names["table"]
     table = call.gateway.find_placed(name)
     if table is None:

@@ -78,6 +78,10 @@ class AccessAnalyzer:
         return [use for mention in mentions for use in _uses(mention, sample, literals)]
 
     def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
+        """Parse a statement shape into its table references and their conditions.
+
+        The list is empty if the statement is no query or write, or is not understood.
+        """
         text = shape
         if literals is not None:  # Replace each literal with its index.
             text = with_literals(
@@ -132,6 +136,7 @@ def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tu
 
 
 def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> Iterator[TableAccess]:
+    """Yield a sampled statement's accesses to one table: by shard key, by parts, or to all shards."""
     strategy = mention.table.strategy
     use = TableAccess(*mention.table.key, mention.is_write, sample.rate / len(mention.rows), sample.age_s)
     for row in mention.rows:

@@ -58,6 +58,7 @@ class ChecksumSnapshot:
             self._running.leave()
 
     def _checksum(self, table: Table, number: int) -> Checksum:
+        """Return the row count and checksum of a table on one shard, as of the snapshot."""
         interruption.check()
         name = table_on(number, table.schema, table.name)
         return checksum(self._connection, name, table.columns)
@@ -84,7 +85,7 @@ def encode(checksums: Checksums) -> bytes:
 
 
 def decode(data: bytes) -> Checksums:
-    """Deserialize the output of `encode`."""
+    """Deserialize another node's JSON into checksums by table and shard."""
     return {
         TablePart(schema, table, number): Checksum(rows, value)
         for schema, table, number, rows, value in json.loads(data)

@@ -59,7 +59,7 @@ class RecentReplicas:
         self._until_s = float("-inf")
 
     def read(self) -> Sequence[GroupReplica]:
-        """Return the result of `group_replicas`, cached for `_RECENT_S`."""
+        """Return the state of all replication groups' replicas, cached for half a second."""
         if time.monotonic() > self._until_s:
             self._known = group_replicas(self._gateway)
             self._until_s = time.monotonic() + _RECENT_S

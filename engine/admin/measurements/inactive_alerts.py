@@ -62,10 +62,12 @@ def is_healthy(gateway: Gateway) -> bool:
 
 
 def _inactive_host_alerts(gateway: Gateway) -> tuple[str, ...]:
+    """Return the keys of the health alerts if the host's disk and memory are fine, and otherwise none."""
     return () if host_health_problems(gateway) else _HEALTH_ALERTS
 
 
 def _inactive_cluster_alerts(cluster: Cluster) -> Iterator[str]:
+    """Yield the keys of the alerts that the current state of quorum, nodes and replicas rules out."""
     if cluster.has_quorum and cluster.without_primary_s is None:
         yield from ("no_quorum", "no_primary")
     nodes = cluster.nodes()
@@ -83,6 +85,7 @@ def _inactive_cluster_alerts(cluster: Cluster) -> Iterator[str]:
 
 
 def _inactive_transaction_alerts(gateway: Gateway) -> Iterator[str]:
+    """Yield the keys of the alerts on lock waits and in-doubt transactions that cannot fire now."""
     # A session that holds an advisory lock locally may still be waiting for its lease in the coordination store.
     if all(line.granted and line.resource[0] != "advisory" for line in gateway.transactions.locks.snapshot()):
         yield "lock_wait"

@@ -27,6 +27,7 @@ def host_health_problems(gateway: Gateway) -> list[HealthProblem]:
 
 
 def _disk(path: Path) -> list[HealthProblem]:
+    """Return a health problem if under 5% of a path's disk is free, and a severe one under 1%."""
     found = os.statvfs(path)
     free = found.f_bavail / max(1, found.f_blocks)
     if free < _DISK_FULL:
@@ -35,5 +36,6 @@ def _disk(path: Path) -> list[HealthProblem]:
 
 
 def _memory() -> list[HealthProblem]:
+    """Return a health problem if under 3% of memory is available, or else an empty list."""
     free = free_share()
     return [(30, "available memory is low")] if free is not None and free < _MEMORY_LOW else []

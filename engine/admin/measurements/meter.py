@@ -47,7 +47,7 @@ class Meter:
         self._history = History()
 
     def read(self) -> Reading:
-        """Return the node's current measurements."""
+        """Return this node's sampled table accesses, disk space and trends."""
         catalog, samples = self._gateway.catalog, self._gateway.monitor.samples.taken(time.time())
         with self._lock:
             if self._uses.version != catalog.version:
@@ -62,6 +62,7 @@ class Meter:
             return self._history.trends()
 
     def _disk(self) -> tuple[int | None, int | None]:
+        """Return the free and total bytes of the data directory's disk, or (None, None) if unknown."""
         if self._gateway.directory is not None:
             with suppress(OSError):
                 found = os.statvfs(self._gateway.directory.path)

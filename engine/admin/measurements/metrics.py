@@ -26,24 +26,29 @@ if TYPE_CHECKING:
 
 
 def _sessions(gateway: Gateway) -> Readings:
+    """Return the number of open sessions in each state, as metric readings."""
     waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
     states = Counter(session_state(one, waits=one.name in waiting) for one in gateway.sessions.members())
     return [((state,), count) for state, count in states.items()]
 
 
 def _open_transactions(gateway: Gateway) -> Readings:
+    """Return the number of open transactions, as a metric reading."""
     return unlabeled(len(gateway.transactions.active))
 
 
 def _in_doubt(gateway: Gateway) -> Readings:
+    """Return the number of prepared transactions whose outcome is unknown, as a metric reading."""
     return unlabeled(sum(one.state is State.IN_DOUBT for one in list(gateway.transactions.active.values())))
 
 
 def _transactions(gateway: Gateway) -> Readings:
+    """Return the numbers of committed and of rolled back transactions, as metric readings."""
     return [((outcome,), count) for outcome, count in gateway.transactions.outcomes.items()]
 
 
 def _locks(gateway: Gateway) -> Readings:
+    """Return the numbers of held and of awaited locks, as metric readings."""
     lines = gateway.transactions.locks.snapshot()
     held = sum(line.granted for line in lines)
     return [(("held",), held), (("waited for",), len(lines) - held)]
@@ -59,14 +64,17 @@ def _sizes(gateway: Gateway, size_of: Callable[..., int]) -> dict[int, int]:
 
 
 def _shard_rows(gateway: Gateway) -> Readings:
+    """Return the estimated row count of each database shard, as metric readings."""
     return [((str(shard),), rows) for shard, rows in _sizes(gateway, gateway.statistics.rows).items()]
 
 
 def _shard_bytes(gateway: Gateway) -> Readings:
+    """Return the estimated uncompressed size of each database shard, as metric readings."""
     return [((str(shard),), size) for shard, size in _sizes(gateway, gateway.statistics.bytes).items()]
 
 
 def _skew(gateway: Gateway) -> Readings:
+    """Return the largest shard's size divided by the mean as a metric reading, or none if all are empty."""
     # A shard that no table uses must not make the other shards look oversized.
     used = {
         home for table in gateway.catalog.ready_tables() if not table.is_reference for home in table.homes
@@ -169,20 +177,24 @@ def _result_cache_metric(amounts: Callable[[ResultCache], Readings]) -> Callable
 
 
 def _memtables(gateway: Gateway) -> list[Memtable]:
+    """Return the memtable of every local shard."""
     return [store.memtable for store in list(gateway.transactions.stores.values())]
 
 
 def _backup_age_s(status: ArchiveStatus) -> float | None:
+    """Return the seconds since the latest base backup ended, or None if there is none."""
     return None if status.last_backup_at is None else time.time() - status.last_backup_at.timestamp()
 
 
 def _certificates(gateway: Gateway) -> Readings:
+    """Return the seconds until the earliest certificate expiry for each purpose, as metric readings."""
     in_use = [one for some in list(gateway.certificates.values()) for one in some]
     in_use.sort(key=lambda one: one.valid_until, reverse=True)
     return list({(one.purpose,): one.valid_until.timestamp() - time.time() for one in in_use}.items())
 
 
 def _firing(gateway: Gateway) -> Readings:
+    """Return the number of firing alerts at each level, as metric readings."""
     from ...monitoring.alerts.states import State as StateOfAlert  # Imported lazily: only alerts need it.
 
     alerts = gateway.alerts.board.snapshot().entries.values()

@@ -56,6 +56,7 @@ class _Placed:
     groups: tuple[str, ...] = ()
 
     def is_colocated_with(self, other: _Placed) -> bool:
+        """Return whether both tables store equal shard keys on the same shards, in the same groups."""
         return self.groups == other.groups and colocated(self.table, other.table)
 
 
@@ -84,6 +85,7 @@ def survey(gateway: Gateway) -> Survey:
 
 
 def _limits(gateway: Gateway) -> Limits:
+    """Return the shard size limit, load limit and replica count of the cluster, or else the defaults."""
     values = with_defaults({}) if gateway.cluster is None else gateway.cluster.configuration()
     return Limits(
         size_bytes(values["shard_size_limit"]),
@@ -181,6 +183,7 @@ def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
 
 
 def _loaded(one: _Placed, uses: Sequence[TableAccess]) -> list[Shard]:
+    """Return a table's shards, one per group if it is distributed, with their read and write rates."""
     strategy, groups = one.table.strategy, list(dict.fromkeys(one.groups))
     if one.table.is_reference and groups:  # Each group has a copy.
         reads, writes = (sum(use.rate for use in uses if use.is_write is kind) for kind in (False, True))
@@ -196,6 +199,7 @@ def _sql_name(table: model.Table) -> str:
 
 
 def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
+    """Yield each replication group for the rules. One that has not answered counts as having no primary."""
     for one in () if gateway.groups is None else gateway.groups.states():
         yield Group(
             one.name, one.nodes, one.primary if one.name in answered else None, one.present, one.is_formed
@@ -233,6 +237,7 @@ def _nodes(gateway: Gateway, state: State, readings: Mapping[str, Reading]) -> I
 
 
 def _primary(gateway: Gateway) -> str | None:
+    """Return the primary node's name, `local` without a cluster, or None if there is no primary."""
     if gateway.cluster is None:
         return model.LOCAL_NODE
     return next((node.name for node in gateway.cluster.nodes() if node.is_primary), None)

@@ -16,12 +16,14 @@ if TYPE_CHECKING:
 
 
 def _version(gateway: Gateway) -> Sequence[Row]:
+    """Return the row of `duckraft.version`: the versions of duckraft, DuckDB, Python and the catalog."""
     with gateway.internal_connection(about_rows=False) as connection:
         ((duckdb_version,),) = duck.rows(connection, "SELECT system.main.version()")
     return [(__version__, duckdb_version, platform.python_version(), gateway.catalog.version)]
 
 
 def _databases(gateway: Gateway) -> Sequence[Row]:
+    """Return the one row of `duckraft.databases`: this database's name, path, object counts and size."""
     catalog, directory = gateway.catalog, gateway.directory
     size = None
     if directory is not None:
@@ -41,6 +43,7 @@ def _databases(gateway: Gateway) -> Sequence[Row]:
 
 
 def _lists(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.lists`: the number of nodes, tables, sessions, locks and so on."""
     catalog = gateway.catalog
     members = gateway.sessions.members()
     locks = gateway.transactions.locks

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 
 def _users(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.users`: each role with its attributes, sorted by name."""
     roles = gateway.catalog.access.roles
     return [
         (
@@ -57,6 +58,7 @@ def _grants(gateway: Gateway) -> Sequence[Row]:
 
 
 def _policies(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.policies`, one per row-level security policy."""
     return [
         (
             *table[1:],
@@ -75,6 +77,7 @@ def _policies(gateway: Gateway) -> Sequence[Row]:
 
 
 def _audit(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.audit`: the recent audit log entries, oldest first."""
     return [
         (
             datetime.fromisoformat(entry["at"]),

@@ -44,6 +44,7 @@ def _transaction_rows(gateway: Gateway) -> list[Row]:
 
 
 def _transaction_row(one: Transaction, member: Member | None, wait: LockInfo | None) -> Row:
+    """Return the `duckraft.transactions` row of an open transaction, with any lock that it awaits."""
     statement = member.statement if member is not None else one.statement
     return (
         one.id,
@@ -59,11 +60,13 @@ def _transaction_row(one: Transaction, member: Member | None, wait: LockInfo | N
 
 
 def _session_row(member: Member, wait: LockInfo | None) -> Row:
+    """Return the `duckraft.transactions` row of a session that runs a query outside a transaction."""
     state = _state(None, member, wait)
     return (None, member.name, state, None, None, time_of(member.since), [], *_wait(wait), member.statement)
 
 
 def _state(one: Transaction | None, member: Member | None, wait: LockInfo | None) -> str:
+    """Return the state to show for a transaction: its own unless ACTIVE, else waiting, active or idle."""
     if one is not None and one.state is not State.ACTIVE:
         return one.state
     if wait is not None:
@@ -72,6 +75,7 @@ def _state(one: Transaction | None, member: Member | None, wait: LockInfo | None
 
 
 def _wait(line: LockInfo | None) -> tuple[str | None, list[str]]:
+    """Return the text of an awaited lock and its blockers, or (None, []) if there is no wait."""
     return (None, []) if line is None else (resource_text(line.resource), list(line.blockers))
 
 
@@ -92,6 +96,7 @@ def _lock_row(line: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
 
 
 def _leased_row(lock: LeasedLock) -> Row:
+    """Return the `duckraft.locks` row of an advisory lock with a TTL, including its fencing token."""
     resource = _parts(("advisory", lock.name))
     mode = mode_text(Mode.EXCLUSIVE)
     return (lock.owner, lock.owner, *resource, mode, True, time_of(lock.since), [], lock.token)
@@ -123,6 +128,7 @@ def _parts(resource: Resource) -> tuple[str, str | None, str | None, int | None,
 
 
 def _deadlock_row(deadlock: Deadlock, wait: Wait) -> Row:
+    """Return the `duckraft.deadlocks` row for one transaction of a deadlock cycle."""
     return (
         time_of(deadlock.at),
         wait.transaction,

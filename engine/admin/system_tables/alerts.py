@@ -17,6 +17,7 @@ _WORST_FIRST = (State.FIRING, State.FAILING, State.PENDING, State.OK)
 
 
 def _alerts(gateway: Gateway) -> Sequence[Row]:
+    """Start evaluating alerts if necessary, and return a row per rule with its state, the worst first."""
     watch = gateway.alerts
     watch.start()  # Starting on demand costs nothing for an embedding program that never asks.
     rows: list[tuple[int, Row]] = []
@@ -38,6 +39,7 @@ def _alerts(gateway: Gateway) -> Sequence[Row]:
 
 
 def _history(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.alert_history`: the recent alert events, oldest first."""
     return [
         (time_of(one.at), one.name, one.level.value, one.event.value, one.value, one.message)
         for one in gateway.alerts.board.history()

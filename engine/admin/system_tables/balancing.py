@@ -19,6 +19,7 @@ _DAY_S = 86_400
 
 
 def _survey(gateway: Gateway) -> Survey:
+    """Measure the load and size of all nodes and shards. Raises errors.Error."""
     # Imported lazily: it parses statements, and few programs need it.
     from ..measurements.survey import survey
 
@@ -26,6 +27,7 @@ def _survey(gateway: Gateway) -> Survey:
 
 
 def _advice(gateway: Gateway) -> Sequence[Row]:
+    """Survey the cluster, and return a row per rebalancing recommendation, or none if balancing is off."""
     from ...sharding.rebalancing.rules import advise
 
     if gateway.cluster is not None and gateway.cluster.configuration()["balancing"] == "off":
@@ -37,6 +39,7 @@ def _advice(gateway: Gateway) -> Sequence[Row]:
 
 
 def _shard_load(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.shard_load`: each table shard's size, growth, and read and write rates."""
     from ...sharding.rebalancing.keys import middle_key
 
     found = _survey(gateway)
@@ -58,6 +61,7 @@ def _shard_load(gateway: Gateway) -> Sequence[Row]:
 
 
 def _node_load(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.node_load`: each node's groups, read and write rates, and disk usage."""
     state = _survey(gateway).state
     return [
         (
@@ -76,6 +80,7 @@ def _node_load(gateway: Gateway) -> Sequence[Row]:
 
 
 def _daily(trend: float | None) -> int | None:
+    """Convert a change per second to a rounded change per day. None stays None."""
     return None if trend is None else round(trend * _DAY_S)
 
 

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
 
 
 def _nodes(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.nodes`. A standalone database is one node that is its own primary."""
     if gateway.cluster is None:
         problems = host_health_problems(gateway)
         health = max(0, 100 - sum(cost for cost, _ in problems))
@@ -50,6 +51,7 @@ def _nodes(gateway: Gateway) -> Sequence[Row]:
 
 
 def _status(node: NodeState) -> str:
+    """Return a node's status: `joining`, `down`, `draining` or `up`."""
     if node.is_joining:
         return "joining"
     if not node.is_present:
@@ -58,6 +60,7 @@ def _status(node: NodeState) -> str:
 
 
 def _replicas(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.replicas` (positions and lag), or none without a cluster."""
     if gateway.cluster is None:
         return []
     return [
@@ -106,18 +109,21 @@ def _max_lag(lags: Sequence[float | None]) -> float | None:
 
 
 def _groups(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.groups`: each replication group's nodes, primary and live nodes."""
     if gateway.groups is None:
         return []
     return [(one.name, one.nodes, one.primary, one.present) for one in gateway.groups.states()]
 
 
 def _events(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.events`: recent cluster events, or none without a cluster."""
     if gateway.cluster is None:
         return []
     return [(time_of(one.at), one.kind, one.node or None, one.message) for one in gateway.cluster.events()]
 
 
 def _settings(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.cluster_settings` with secrets masked, or none without a cluster."""
     if gateway.cluster is None:
         return []
     values = gateway.cluster.configuration()

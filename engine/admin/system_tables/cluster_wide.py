@@ -43,6 +43,7 @@ def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
 
 
 def _columns(table: SystemTable) -> tuple[SystemColumn, ...]:
+    """Return a system table's columns for its cluster-wide version, with `node` renamed `about_node`."""
     # The node that an event concerns needs another column name than the node that reports it.
     return tuple(
         replace(column, name="about_node") if column.name == "node" else column for column in table.columns
@@ -50,6 +51,7 @@ def _columns(table: SystemTable) -> tuple[SystemColumn, ...]:
 
 
 def _table(here: SystemTable) -> SystemTable:
+    """Define the `all_…` system table that combines a per-node table's rows from every node."""
     return SystemTable(
         f"{PREFIX}{here.name}",
         f"The rows of `duckraft.{here.name}` on all nodes.",
@@ -59,6 +61,7 @@ def _table(here: SystemTable) -> SystemTable:
 
 
 def _rows(here: SystemTable, gateway: Gateway) -> Sequence[Row]:
+    """Collect a system table's rows from all nodes, tagged by node. A failed node gives one error row."""
     cluster, width = gateway.cluster, len(here.columns)
     node = LOCAL_NODE if cluster is None else cluster.node
     found: list[Row] = [(node, None, *row) for row in here.contents(gateway)]

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.columns`: every table column with its type and key positions."""
     return [
         (
             table.schema,

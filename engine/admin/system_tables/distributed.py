@@ -115,7 +115,7 @@ def distributed_table_rows(
 
 
 def refresh_row_counts(gateway: Gateway) -> None:
-    """Ask the groups for what `duckdb_tables()` shows as `estimated_size`."""
+    """Fetch the distributed tables' row counts, and store them as `estimated_size` of `duckdb_tables()`."""
     tables = gateway.catalog.grouped
     shards = distributed_shard_rows(gateway, tables.values())
     counts = {key: count for key, one in tables.items() if (count := rows_of(one, shards)) is not None}

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.jobs`: each TTL, refresh or compaction job with its last run."""
     catalog, found = gateway.catalog, list[Row]()
     for key, options in sorted(catalog.options.items()):
         table, status = catalog.listed_table(*key), gateway.job_statuses.get(key, JobStatus())

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
 
 
 def _metrics(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.metrics`: the name, labels and value of each Prometheus sample."""
     return [
         (sample.name, _as_map(sample.labels), sample.value)
         for family in gateway.monitor.families()
@@ -27,6 +28,7 @@ def _as_map(labels: Mapping[str, str]) -> str:
 
 
 def _quoted(value: str) -> str:
+    """Return a label value in double quotes, with its backslashes and double quotes escaped."""
     escaped = value.replace("\\", "\\\\").replace('"', '\\"')
     return f'"{escaped}"'
 

@@ -37,6 +37,7 @@ def system_tables_in(text: str) -> set[str]:
 
 @cached_by_text
 def _mentioned(text: str) -> frozenset[str]:
+    """Return the lowercase names that follow `duckraft.` in a text, with "" where a comment follows."""
     return frozenset(name.lower() for name in _MENTIONED.findall(text))
 
 
@@ -62,6 +63,10 @@ def fill_list(gateway: Gateway, name: str) -> None:
 
 
 def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_states: bool = False) -> None:
+    """Compute the named system tables and store their rows in DuckDB, under the system table lock.
+
+    Remote contents are fetched before locking. The shards' tables are filled only with `asks_shards`.
+    """
     remote = [name for name in names if name in _lists() and _lists()[name].is_remote]
     fetched = _listed(gateway, remote)
     with (
@@ -98,12 +103,14 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
 
 
 def _lists() -> dict[str, SystemTable]:
+    """Return the system tables by name, except those of `shards.py`."""
     from .registry import LISTS  # Imported lazily: only statements on system tables need it.
 
     return LISTS
 
 
 def _fill(connection: duck.Connection, filled: Iterable[Content]) -> None:
+    """Recreate the given system tables in DuckDB and insert their rows, in one transaction."""
     duck.begin(connection)
     for definition, name, rows in filled:
         duck.execute(connection, definition)

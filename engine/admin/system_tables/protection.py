@@ -87,6 +87,7 @@ def check_may_create_in(schema: str) -> None:
 
 
 def _refused(lexeme: Lexeme) -> ProgrammingError:
+    """Return the error (42501) for an attempt to modify the system object that a lexeme names."""
     return ProgrammingError(
         f'"{lexeme.identifier}" is a system object and cannot be modified',
         sqlstate="42501",

@@ -37,10 +37,12 @@ _NAME = "duckraft_definitions"
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.definitions`, retrying if the catalog changes meanwhile."""
     return retry_on_catalog_change(gateway, lambda: _definitions(gateway))
 
 
 def _definitions(gateway: Gateway) -> list[Row]:
+    """Return a numbered row for each DDL statement that recreates the schema, in execution order."""
     with outline(gateway, _NAME) as made:
         definitions = made.made + comments(gateway, made.connection)
     texts = [(one, _statement(gateway, one)) for one in definitions]

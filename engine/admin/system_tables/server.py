@@ -14,6 +14,7 @@ if TYPE_CHECKING:
 
 
 def _stats(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.stats`: each listener's traffic counters, or none without a server."""
     if gateway.server is None:
         return []
     return [
@@ -34,6 +35,7 @@ def _stats(gateway: Gateway) -> Sequence[Row]:
 
 
 def _pools(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.pools`: each thread pool's usage, or none without a server."""
     if gateway.server is None:
         return []
     return [
@@ -42,6 +44,7 @@ def _pools(gateway: Gateway) -> Sequence[Row]:
 
 
 def _certificates(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.certificates`, one per TLS certificate that is loaded."""
     return [
         (one.purpose, one.subject, one.valid_from, one.valid_until)
         for in_use in list(gateway.certificates.values())
@@ -50,6 +53,7 @@ def _certificates(gateway: Gateway) -> Sequence[Row]:
 
 
 def _state(gateway: Gateway) -> Sequence[Row]:
+    """Return the row of `duckraft.state`: the server's state, uptime, and session and transaction counts."""
     server = gateway.server
     members = gateway.sessions.members()
     return [

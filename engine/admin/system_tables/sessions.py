@@ -32,6 +32,7 @@ _COLUMNS = (
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.sessions`: each session's client, state, transaction and statement."""
     waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
     rows: list[Row] = []
     for member in gateway.sessions.members():
@@ -56,6 +57,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 
 def _progress(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.progress`, one per step of each session's current or last statement."""
     here = LOCAL_NODE if gateway.cluster is None else gateway.cluster.node
     return [
         (

@@ -106,9 +106,10 @@ _T = TypeVar("_T")
 def contents(
     gateway: Gateway, connection: duck.Connection, names: Collection[str], *, with_states: bool
 ) -> list[Content]:
-    """Return the current rows of those tables that are named, and renew the view if it is named and outdated.
+    """Return the contents of `duckraft.tables` and `duckraft.shards`, as far as they are in `names`.
 
-    `duckraft.tables` lists the state and delta tables of incremental views only `with_states`.
+    The view `duckraft.statistics` is recreated if it is named and outdated. `duckraft.tables` lists the state and delta
+    tables of incremental views only `with_states`.
     """
     if "statistics" in names:
         retry_on_catalog_change(gateway, lambda: _refresh_statistics_view(gateway, connection))

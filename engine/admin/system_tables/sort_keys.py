@@ -25,6 +25,7 @@ _IN_GROUP = "SELECT table_schema, table_name, rows, sorted_rows, runs FROM duckr
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.sort_keys`: each table's actual and suggested key, and its sortedness."""
     catalog, suggested = gateway.catalog, _suggestions(gateway)
     groups = {key: set(one.groups) for key, one in catalog.grouped.items() if one.table.sort_key}
     answers = ask_groups(gateway.groups, set[str]().union(*groups.values()), _IN_GROUP, _GROUPS_S)
@@ -46,7 +47,7 @@ def _rows(gateway: Gateway) -> Sequence[Row]:
 
 
 def _local_shards(gateway: Gateway) -> Iterator[Row]:
-    """Yield a row like those of `_IN_GROUP` for each shard of a sorted table."""
+    """Scan each local shard of each sorted table, and yield (schema, name, rows, sorted rows, runs)."""
     from ...transactions.compaction.merge import blocks_by_group  # Imported lazily: rarely needed.
     from ...transactions.compaction.row_groups import locate_row_groups, row_groups, tables_on
     from ...transactions.compaction.sorted_runs import rows_in, runs_of
@@ -64,6 +65,7 @@ def _local_shards(gateway: Gateway) -> Iterator[Row]:
 
 
 def _suggestions(gateway: Gateway) -> dict[_Key, SortKey]:
+    """Return a suggested sort key for each table that recently sampled queries have filtered."""
     from ...planner.sort_advice import Filter, filters_in, suggested_key  # Imported lazily: it needs sqlglot.
 
     catalog = replace(gateway.catalog, tables={table.key: table for table in gateway.catalog.listed_tables()})

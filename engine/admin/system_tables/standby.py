@@ -20,6 +20,7 @@ def as_of(status: StandbyStatus) -> datetime:
 
 
 def _rows(gateway: Gateway) -> Sequence[Row]:
+    """Return the replay status as the one row of `duckraft.standby`, or no row if this is no standby."""
     status = None if gateway.standby is None else gateway.standby.status()
     if status is None:
         return []

@@ -68,14 +68,17 @@ def statement_row(stats: StatementStats) -> Row:
 
 
 def _statements(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.statements`: the cumulative statistics of each statement shape."""
     return [statement_row(stats) for stats in gateway.monitor.statements()]
 
 
 def _windows(gateway: Gateway) -> Sequence[Row]:
+    """Return a row of statistics per statement shape for each of the last minute, hour and day."""
     return [(name, *statement_row(stats)) for name in WINDOWS_S for stats in gateway.monitor.statements(name)]
 
 
 def _slow_queries(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.slow_queries`, one per entry of the slow-query log."""
     return [
         (*astuple(one)[:-2], [{"shard": shard, "ms": ms} for shard, ms in one.shards_ms.items()], one.error)
         for one in gateway.monitor.slow_queries.entries()

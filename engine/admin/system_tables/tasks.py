@@ -19,10 +19,12 @@ def shown_names(names: Iterable[TableKey]) -> str:
 
 
 def _tasks(gateway: Gateway) -> Sequence[Row]:
+    """Return the rows of `duckraft.tasks`, one per resharding task in the catalog."""
     return [_row(task) for task in gateway.catalog.resharding.tasks]
 
 
 def _row(task: Task) -> Row:
+    """Return the `duckraft.tasks` row of a resharding task, with its percentage done and time left."""
     progress, is_copying = task.progress, task.stage is Stage.COPYING
     has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
     left = max(progress.rows - progress.rows_done, 0)

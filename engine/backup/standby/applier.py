@@ -131,6 +131,7 @@ class Applier:
     # Catalogs
 
     def _take_catalog(self, change: CatalogChange) -> None:
+        """Adopt a catalog of the source, or buffer it while any shard lacks its pending DDL."""
         catalog = decode_catalog(change)
         check_can_follow(catalog)
         pending = catalog.pending
@@ -159,12 +160,14 @@ class Applier:
             gateway.access.share_roles()
 
     def _as_own(self, catalog: Catalog, source: Source) -> Catalog:
+        """Return a source's catalog with the standby's own id, log position, archive settings and `source`."""
         own = self._gateway.catalog
         return replace(
             catalog, database_id=own.database_id, position=own.position, archive=own.archive, standby=source
         )
 
     def _save(self, catalog: Catalog) -> None:
+        """Save a catalog without making it current. Raises errors.Error if another node has advanced the standby."""
         self._check_is_ours()
         self._gateway.catalogs.keep(catalog)
         crashpoints.reach("standby-saved")
@@ -188,6 +191,10 @@ class Applier:
     # Commits
 
     def _take_commit(self, commit: Commit) -> None:
+        """Add a source's commit to the batch, and apply the batch when it is full.
+
+        DDL and large commits are applied alone. Commits of pending DDL wait until they cover all its shards.
+        """
         if self._held is not None:
             # A source that crashed during DDL redoes it shard by shard, so those commits must be applied together.
             self._waiting.append(commit)
@@ -218,6 +225,7 @@ class Applier:
                     self._adopt_catalog(concluded, self.place)
 
     def _commit(self, commits: Sequence[Commit]) -> None:
+        """Apply the source's commits as one transaction, or else one by one, and advance the replay position."""
         place, is_run = _place_at(commits[-1]), False
         try:
             with self._turn, self._changing() as transaction:
@@ -259,6 +267,7 @@ class Applier:
         return True
 
     def _changing(self) -> AbstractContextManager[Transaction]:
+        """Return the context of a write transaction for replay, first creating the position's row if missing."""
         transactions = self._connections.transactions
         if self._shard_position is None:
             with transactions.atomic([REFERENCE_SHARD]) as writers:
@@ -268,7 +277,7 @@ class Applier:
         return transactions.changing(f"following {self._source.location}")
 
     def _run(self, transaction: Transaction, commits: Sequence[Commit], place: ReplayPosition) -> None:
-        """Replay the operations of commits in an open transaction."""
+        """Lock the affected shards, replay commits and store the new replay position, in an open transaction."""
         own = self._connections.transactions
         numbers = {number for commit in commits for number in commit.shards}
         self._lock_rows(transaction, numbers)
@@ -290,6 +299,7 @@ class Applier:
         self._check_is_ours()
 
     def _repeat(self, writer: ShardWriter, operations: Iterable[Operation]) -> None:
+        """Execute the source's operations on one shard, and record them in the standby's own log."""
         settings, size_bytes = self._connections.transactions.deviating(), 0
         # The standby logs no directives, which its own replicas may not understand yet.
         for operation in (
@@ -322,19 +332,23 @@ class _PartialDdlError(Exception):
 
 
 def _place_of_shards(gateway: Gateway, source: Source) -> ReplayPosition | None:
+    """Return the replay position that is stored in the reference shard, or None if there is none yet."""
     with gateway.internal_connection(about_rows=False) as connection:
         return followed(connection, source.timeline)
 
 
 def _later(place: ReplayPosition, other: ReplayPosition | None) -> ReplayPosition:
+    """Return the field-by-field maximum of two replay positions, of which the second may be None."""
     return place if other is None else ReplayPosition(*map(max, astuple(place), astuple(other)))
 
 
 def _place_at(change: Change) -> ReplayPosition:
+    """Return the replay position that a standby has once it has applied a change."""
     return ReplayPosition(change.position, change.resume, change.time_us)
 
 
 def _has_ddl(commit: Commit) -> bool:
+    """Return whether a commit contains a CREATE, ALTER, DROP or COMMENT statement."""
     return any(first_word(operation.sql) in _DDL_VERBS for _, operation in commit.operations())
 
 

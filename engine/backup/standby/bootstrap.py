@@ -71,6 +71,10 @@ def make_standby(
 
 
 def _following(source: Source, catalog: Catalog, restored: Restored) -> Catalog:
+    """Mark a restored catalog as a standby of `source`, at the restored position.
+
+    Raises errors.Error if it has distributed tables or pending DDL.
+    """
     check_can_follow(catalog)
     if catalog.pending is not None:
         raise _PendingError

@@ -160,12 +160,14 @@ class Standby:
             )
 
     def _is_primary(self) -> bool:
+        """Return whether this process should replay: it is standalone, or its cluster's primary."""
         cluster = self._gateway.cluster
         return self._gateway.transactions.cluster_log is None if cluster is None else cluster.is_primary
 
     # The following methods run in the replay thread.
 
     def _run(self) -> None:
+        """Poll and replay the source's archive whenever this node is the primary, until closed or promoted."""
         while not self._is_closed and (source := self._gateway.catalog.standby) is not None:
             self._wake.clear()
             if self._is_primary():
@@ -178,6 +180,7 @@ class Standby:
         self._stop_reading()
 
     def _round(self, source: Source) -> _Round:
+        """Replay the archive to its end once, and return the start time and any error instead of raising it."""
         begun_at = time.monotonic()
         try:
             self._follow(source)
@@ -191,6 +194,10 @@ class Standby:
         return _Round(begun_at)
 
     def _follow(self, source: Source) -> None:
+        """Apply the new changes in the source's archive, opening it first if necessary.
+
+        Now and then, this also checks for a newer timeline and saves the position of an idle source.
+        """
         if self._reading is None:
             timeline = Timeline(Objects.open(source.location, source.key_file or None), source.timeline)
             with self._turn:
@@ -210,6 +217,7 @@ class Standby:
             applier.record_idle_position(ReplayPosition(changes.position, changes.resume, changes.until_us))
 
     def _stop_reading(self) -> None:
+        """Close the archive reader and the applier, if open, so that the next round reopens them."""
         if self._reading is not None:
             _, changes, applier = self._reading
             self._reading = None

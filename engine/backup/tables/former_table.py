@@ -146,6 +146,7 @@ class FormerTable:
         return blueprint.statements(f"{HOME}.{quote_identifier(name[0])}")
 
     def _columns_sql(self, sequences: Mapping[Name, Name]) -> str:
+        """Return the column list for CREATE TABLE, with new sequence names and without foreign keys."""
         def drawn(name: tuple[str, ...]) -> Name | None:
             return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
 
@@ -158,6 +159,7 @@ class FormerTable:
         return ", ".join([text.removeprefix(head).rstrip().removesuffix(")"), *kept]) + ")"
 
     def _constraint(self, key: UniqueKey) -> str:
+        """Return a primary or unique key as a table constraint in SQL, named unless its name is the default."""
         is_usual = key.name == default_name(self.table.name, key.kind, key.columns)
         named = "" if is_usual else f"CONSTRAINT {quote_identifier(key.name)} "
         timing = " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
@@ -183,6 +185,7 @@ class FormerTable:
 
 
 def _sequence(connection: duck.Connection, sequence: Sequence) -> FormerSequence:
+    """Read a sequence's start, bounds, increment and cycling from DuckDB, so that it can be recreated."""
     ((start, lowest, highest, step, cycles),) = duck.rows(
         connection,
         "SELECT start_value, min_value, max_value, increment_by, cycle FROM system.main.duckdb_sequences()"

@@ -87,7 +87,7 @@ class TableHistory:
         }
 
     def follow(self, catalogs: Iterable[Catalog]) -> None:
-        """Process later catalogs, in order."""
+        """Update the tracked names, privileges and sequence values from each later catalog, in order."""
         for catalog in catalogs:
             self._track_sequences(catalog)
             if catalog.uncommitted is None:
@@ -109,6 +109,7 @@ class TableHistory:
         return self._names.get(key) == key and key not in self._set_back
 
     def _track_sequences(self, catalog: Catalog) -> None:
+        """Record how far each sequence has advanced in a later catalog, and which ones were set back."""
         for key, former in self._sequences.items():
             now = catalog.sequence(*self._names[key]) if key in self._names else None
             last = self._last[key]
@@ -122,6 +123,7 @@ class TableHistory:
                 self._last[key] = now.reserved
 
     def _track_privileges(self, catalog: Catalog) -> None:
+        """Record each tracked object's privileges in a later catalog, following renames and drops."""
         old, new = self._before.objects(), catalog.objects()
         gone, come = old - new, new - old
         for key, name in list(self._names.items()):
@@ -146,6 +148,7 @@ def catalogs_after(restored: Restored, timelines: Sequence[Timeline], scratch: P
 
 
 def _catalogs(timeline: Timeline, after: int, scratch: Path) -> Iterator[Catalog]:
+    """Yield the catalogs in a timeline's archived WAL after a position."""
     for change in changes_in(timeline, timeline.segments(after), scratch):
         if isinstance(change, CatalogChange) and change.position > after:
             yield decode(change.data)

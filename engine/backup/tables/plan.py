@@ -93,6 +93,7 @@ class Plan:
         return f"{clause} {placed}"
 
     def _need_schema(self, schema: str) -> None:
+        """Plan CREATE SCHEMA if a schema has been dropped since. Raises 3F000 if it did not exist then either."""
         target: Object = ("SCHEMA", "main", schema.lower())
         if target not in self.privileges and not self._gateway.has_schema(schema):
             if target not in self._former.catalog.objects():
@@ -101,12 +102,14 @@ class Plan:
             self.privileges[target] = ObjectPrivileges.on(target, self._former.catalog.access)
 
     def _is_shared(self, sequence: FormerSequence) -> bool:
+        """Return whether the restored table can use the existing sequence, instead of a new one."""
         now = self._gateway.catalog.sequence(*sequence.kept.key)
         if now is None or (sequence.kept.owner == self._former.table.key and now.owner is not None):
             return False
         return self._history.is_continuous(sequence)
 
     def _make_sequence(self, sequence: FormerSequence) -> Name:
+        """Plan to recreate a sequence at its furthest value, renamed if necessary, and return its name."""
         kept = sequence.kept
         name = kept.schema, kept.name
         if kept.key in self._taken or (self._is_copy and kept.owner == self._former.table.key):
@@ -124,6 +127,7 @@ class Plan:
         return name
 
     def _index_name(self, index: str) -> str:
+        """Reserve and return a name for a restored index: a new one if the old is taken or the table is a copy."""
         with self._gateway.internal_connection(about_rows=False) as connection:
 
             def is_used(name: str) -> bool:
@@ -145,6 +149,7 @@ class Plan:
         return next(name for name in names if folded((schema, name)) not in self._taken and not is_used(name))
 
     def _plan_privileges(self) -> None:
+        """Plan the restored table's owner and grants, and warn of those that were lost since then."""
         then, key = self._former.catalog.access, self._former.table.key
         target: Object = (RELATION, *folded(self._name))
         had = ObjectPrivileges.on((RELATION, *key), then)
@@ -166,6 +171,7 @@ class Plan:
             )
 
     def _add_keys(self) -> None:
+        """Plan the table's foreign keys, and warn that those of other tables to it are not restored."""
         for clause in self._former.foreign_keys:
             self._add(Addition("a foreign key", f"ALTER TABLE {sql_name(self._name)} ADD {clause}"))
         for one in () if self._is_copy else self._former.referring:
@@ -174,6 +180,7 @@ class Plan:
                 self.notices.append(Addition(what, one.sql).left_out("other tables are not modified"))
 
     def _add_triggers(self) -> None:
+        """Plan the table's triggers, and skip with a warning those whose owner no longer exists."""
         there = {role.identity for role in self._gateway.catalog.access.roles.values()}
         for trigger in self._former.triggers:
             addition = Addition(f'the trigger "{trigger.parts.name}"', trigger.definition.sql)
@@ -186,6 +193,7 @@ class Plan:
                 self.privileges[target] = privileges
 
     def _add(self, addition: Addition) -> bool:
+        """Queue a statement for after the load and return True, or warn and return False for a renamed table."""
         if self._is_copy:
             self.notices.append(addition.left_out("the table has a different name"))
         else:
@@ -194,4 +202,5 @@ class Plan:
 
 
 def _warning(message: str, hint: str | None = None) -> Notice:
+    """Return a WARNING notice (01000) for the client."""
     return Notice(message, sqlstate="01000", hint=hint, severity="WARNING")

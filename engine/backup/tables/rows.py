@@ -55,6 +55,7 @@ def load_rows(
 
 
 def _as_arrow(source: duck.Connection, query: str, execute: Execute, insert: str) -> int:
+    """Stream a query's rows as Arrow into an INSERT, and return the number of rows inserted."""
     with closing(duck.arrow_stream(source, query, None, BATCH_ROWS)) as batches:
         first = next(batches, None)
         if first is None:
@@ -65,5 +66,6 @@ def _as_arrow(source: duck.Connection, query: str, execute: Execute, insert: str
 
 
 def _insert(former: FormerTable, table: Name, source: str) -> str:
+    """Return an INSERT that copies all rows of `source` into the restored table's non-generated columns."""
     listed = ", ".join(quote_identifier(column.name) for column in former.columns)
     return f"INSERT INTO {sql_name(table)} ({listed}) SELECT * FROM {source}"

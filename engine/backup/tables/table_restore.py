@@ -84,7 +84,10 @@ def restore_table(
     table: Name,
     name: Name | None,
 ) -> RestoredTable:
-    """Implement `Backups.restore_table`. `own` lists the database's timelines. Raises errors.Error."""
+    """Recreate a table from the archive as of a target, optionally renamed, in one transaction.
+
+    The result has its name, row count and warnings. `own` lists the database's timelines. Raises errors.Error.
+    """
     _check_is_free(gateway, name or table, is_own=folded(name or table) == folded(table))
     timeline, base = base_for(own, target)
     with scratch_place(gateway) as place:
@@ -168,6 +171,7 @@ def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
 
 
 def _find(past: Gateway, table: Name) -> Table:
+    """Return a table of the restored database. Raises ProgrammingError (42P01) if it did not exist then."""
     found = past.catalog.listed_table(*table)
     if found is None:
         raise ProgrammingError(
@@ -214,6 +218,7 @@ def _attempt(
 
 
 def _run_ddl(session: OwnSession, sql: str) -> None:
+    """Run one DDL statement of a restore, and quote it in the detail of any error."""
     try:
         session.execute(sql).close()
     except Error as error:
@@ -243,6 +248,10 @@ def _shape_in_groups(session: OwnSession, former: FormerTable, plan: Plan, name:
 def _load(
     session: OwnSession, place: ScratchPlace, sources: Sequence[Path], former: FormerTable, name: Name
 ) -> int:
+    """Copy the rows from each restored database into the new table, and return their total count.
+
+    Data and constraint errors are replaced by ones that reveal no values.
+    """
     def load(source: Path) -> int:
         with place.opened(source) as past:
             return load_rows(session.context.gateway, past, former, place.folder, session.execute, name)

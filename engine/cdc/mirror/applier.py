@@ -99,10 +99,11 @@ class Applier:
         return count, total or 0
 
     def _copy_tail(self) -> str:
+        """Return the ON CONFLICT clause with which copied rows replace existing ones, or "" if they do not."""
         return self._on_conflict(range(len(self._columns))) if self.overwrites else ""
 
     def apply(self, net: NetChanges) -> None:
-        """Apply net changes to the table."""
+        """Write a table's net deletes, updates and inserts. Raises DataError if an expected row is missing."""
         deleted, everything = net.deleted_keys, range(len(self._columns))
         if not self._can_upsert:
             moved = {key for rows in net.patched.values() for key, _ in rows}
@@ -125,6 +126,7 @@ class Applier:
             self._insert(everything, _texts(whole, everything), tail).close()
 
     def _insert(self, positions: Sequence[int], texts: _Texts, tail: str = "") -> Result:
+        """Insert the source's text into the columns at `positions`, converted, with `tail` ending the SQL."""
         names = ", ".join(map(self._name, positions))
         values = ", ".join(self._value(self._name(at), at) for at in positions)
         rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
@@ -133,6 +135,7 @@ class Applier:
         )
 
     def _on_conflict(self, positions: Sequence[int]) -> str:
+        """Return an ON CONFLICT clause that overwrites the non-key columns among `positions`, if any."""
         names = [self._name(at) for at in positions if at not in self.key]
         action = (
             "UPDATE SET " + ", ".join(f"{name} = excluded.{name}" for name in names) if names else "NOTHING"
@@ -162,6 +165,7 @@ class Applier:
         return self._session.execute(sql, None, self._rows([*self.key, *known], texts, names)).rowcount
 
     def _delete(self, keys: Sequence[Values]) -> int:
+        """Delete the rows with these keys in one statement, and return how many existed."""
         # One string per column binds much faster than a list. PostgreSQL's text cannot contain NUL.
         lists = [b"\0".join(cast("Sequence[bytes]", column)).decode() for column in zip(*keys, strict=True)]
         values = ", ".join(
@@ -173,6 +177,7 @@ class Applier:
         return self._session.execute(sql, lists).rowcount
 
     def _delete_copies(self, counts: Mapping[Values, int]) -> int:
+        """Delete the given number of duplicates of each row of a keyless table, and return the total deleted."""
         everything = range(len(self._columns))
         names = [f"c{at}" for at in everything]
         rows = self._rows(everything, _texts(list(counts), everything), names, copies=list(counts.values()))
@@ -194,6 +199,10 @@ class Applier:
     def _rows(
         self, positions: Sequence[int], texts: _Texts, names: Sequence[str], **more: Sequence[int]
     ) -> pa.RecordBatchReader:
+        """Wrap text columns as an Arrow reader, and record a notice for values that conversion will change.
+
+        Raises DataError if such a value is in a key.
+        """
         for at, column in zip(positions, texts, strict=True):
             for notice in losses(column, *self._columns[at]):
                 if at in self.key:  # Distinct rows could become one.
@@ -206,13 +215,16 @@ class Applier:
         return pa.table({**dict(zip(names, texts, strict=True)), **more}).to_reader()
 
     def _name(self, at: int) -> str:
+        """Return the quoted name of the incoming column at a position."""
         column: SourceColumn = self._columns[at][0]
         return quote_identifier(column.name)
 
     def _value(self, text: str, at: int) -> str:
+        """Return SQL that converts an expression of the source's text to the local type of column `at`."""
         return converted(text, *self._columns[at])
 
     def _exact(self, value: str, at: int) -> str:
+        """Cast an SQL value to VARCHAR if its column's type treats distinct values as equal, as floats do."""
         return f"CAST({value} AS VARCHAR)" if self._columns[at][1].startswith(_EQUAL_BUT_DISTINCT) else value
 
 
@@ -226,4 +238,5 @@ def diverged() -> DataError:
 
 
 def _texts(rows: Sequence[Values], positions: Sequence[int]) -> list[pa.Array]:
+    """Transpose rows into one Arrow string array for each of the given column positions."""
     return [pa.array([row[at] for row in rows], pa.string()) for at in positions]

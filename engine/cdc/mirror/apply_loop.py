@@ -103,9 +103,11 @@ class Stream:
         self._commit(lsn)
 
     def _current(self) -> Subscription:
+        """Return the subscription as the current catalog has it."""
         return records.find(self._session.context.gateway, self._name)
 
     def _backlog_s(self) -> float:
+        """Return how long a batch may keep taking messages, which grows with the lag up to 10 seconds."""
         return min(INTERVAL_S + _BACKLOG_SHARE * (self._progress.lag_s or 0), _BACKLOG_MAX_S)
 
     def _boundaries(
@@ -136,11 +138,16 @@ class Stream:
                 yield True, False
 
     def _compare(self) -> None:
+        """Compare the publisher's catalog with the mirror's, and raise RestartError if a table has changed."""
         self._compared_at_s = time.monotonic()
         if self._migrations.are_due():
             raise RestartError("a published table has changed")
 
     def _begin(self) -> None:
+        """Begin the batch's transaction if necessary, and write the subscription's position in it.
+
+        Raises SerializationError if another worker has advanced the position.
+        """
         if not self._is_begun:
             self._session.execute("BEGIN").close()
         if not self._is_begun or self._next is not self._origin:
@@ -148,6 +155,7 @@ class Stream:
         self._is_begun = True
 
     def _commit(self, lsn: int) -> None:
+        """Check for schema changes, commit the batch together with its end LSN, and update the progress."""
         batch, progress = self._batch, self._progress
         invariant(
             batch.is_whole and lsn >= self._first_lsn, "a batch must end between transactions, for all tables"

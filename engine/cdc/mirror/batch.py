@@ -30,6 +30,7 @@ class _Table:
         self.clear()
 
     def clear(self, *, is_truncated: bool = False) -> None:
+        """Discard the buffered changes. With `is_truncated`, the next flush first deletes all rows."""
         keyed = OverwritingChanges if self.applier.overwrites else KeyedChanges
         self.changes = keyed(self.applier.key) if self.applier.key else KeylessChanges()
         self.is_truncated = is_truncated
@@ -113,6 +114,7 @@ class Batch:
         self._changed, self._bytes = {}, 0
 
     def _change(self, table: _Table, change: pgoutput.Change, size: int) -> None:
+        """Buffer one row change, and flush if it conflicts with buffered ones or the buffer is full."""
         try:
             if not table.changes.add(change):
                 self.flush()

@@ -100,7 +100,7 @@ class OverwritingChanges(KeyedChanges):
         self._written: set[Values] = set()
 
     def add(self, change: Change) -> bool:
-        """Add a change like `KeyedChanges.add`, and record the key that it writes."""
+        """Add a change and record the key that it writes, or return False if a flush must come first."""
         if (is_added := super().add(change)) and change.new is not None:
             self._written.add(self._key_of(_completed(change.new, change.old) if change.old else change.new))
         return is_added
@@ -146,6 +146,7 @@ def _completed(new: Values, old: Values) -> Values:
 
 
 def _whole(row: Values) -> Values:
+    """Return a row if it is complete. Raises DataError if the publisher has left out TOAST values."""
     if UNCHANGED in row:
         raise DataError(
             "an update has moved a row into the row filter, and the publisher has left out its large values",
@@ -156,6 +157,7 @@ def _whole(row: Values) -> Values:
 
 
 def _lacks_identity() -> DataError:
+    """Return the error for an update or delete that arrives without the identity of its row."""
     return DataError(
         "an update or delete does not identify its row",
         sqlstate="22000",

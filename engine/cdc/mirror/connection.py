@@ -112,14 +112,17 @@ class Connection:
         self._owner.close()
 
     def _send(self, sql: str) -> None:
+        """Send SQL to the publisher without waiting for its result."""
         self._pq.send_query(sql.encode())
         self._flush()
 
     def _flush(self) -> None:
+        """Wait until libpq has sent all buffered output, reading input meanwhile."""
         while self._pq.flush():
             self._receive(1)
 
     def _receive(self, timeout_ms: int) -> None:
+        """Check for a stop request, wait up to `timeout_ms` for the socket, and let libpq read its input."""
         self._check()
         if timeout_ms:
             poll = select.poll()
@@ -129,6 +132,7 @@ class Connection:
         self._pq.consume_input()
 
     def _result(self) -> PGresult | None:
+        """Wait for the next result of the sent SQL, or return None if there are no more."""
         while self._pq.is_busy():
             self._receive(_WAIT_MS)
         result: PGresult | None = self._pq.get_result()
@@ -151,6 +155,7 @@ class Connection:
     def _translated(
         self, what: str = "lost the connection to the publisher", sqlstate: str = "08006"
     ) -> Iterator[None]:
+        """Convert the block's psycopg errors to a SourceError with this message prefix and SQLSTATE."""
         try:
             yield
         except self._psycopg.Error as error:
@@ -159,6 +164,7 @@ class Connection:
 
 
 def _raise_if_failed(result: PGresult | None) -> None:
+    """Raise SourceError with the publisher's SQLSTATE and message if a libpq result is an error."""
     if result is None or not result.error_message:
         return
     sqlstate, message, detail, hint = (_text(result.error_field(code)) for code in b"CMDH")
@@ -167,10 +173,15 @@ def _raise_if_failed(result: PGresult | None) -> None:
 
 
 def _text(value: bytes | None) -> str | None:
+    """Decode UTF-8, replacing invalid bytes. None stays None."""
     return None if value is None else value.decode(errors="replace")
 
 
 def _parse(conninfo: str) -> dict[str, str]:
+    """Parse a libpq connection string into its options.
+
+    Raises ProgrammingError, without quoting the string, if it is invalid or a password may be in another option.
+    """
     psycopg = _driver()
     try:
         options: dict[str, str] = psycopg.conninfo.conninfo_to_dict(conninfo)
@@ -192,6 +203,7 @@ def _parse(conninfo: str) -> dict[str, str]:
 
 
 def _driver() -> Any:
+    """Import and return psycopg. Raises NotSupportedError if it is not installed."""
     try:
         import psycopg
     except ImportError:

@@ -76,4 +76,5 @@ def check_history(
 
 
 def _restored(subscription: Subscription) -> GapError:
+    """Return the error for a publisher that was restored to a state before the mirror's."""
     return GapError(subscription, "the publisher was restored to an earlier state")

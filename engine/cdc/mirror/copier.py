@@ -55,10 +55,12 @@ def drop_staging_tables(session: LocalSession, name: str, kept: Collection[Mirro
 
 
 def _prefix(name: str) -> str:
+    """Return the name prefix of a subscription's staging tables, derived from a CRC of its name."""
     return f"copy_{zlib.crc32(name.encode()):x}_"
 
 
 def _staging(name: str, published: SourceTable) -> MirroredTable:
+    """Return the record of the staging table into which a subscription copies a published table."""
     return MirroredTable(ORIGINS[0], f"{_prefix(name)}{published.oid}", published, 1, published.last_number)
 
 
@@ -89,6 +91,10 @@ class Copier:
         drop_staging_tables(self._session, self._name, records.find(self._gateway, self._name).tables)
 
     def _prepare(self, snapshot: Connection, tables: Sequence[MirroredTable]) -> list[_Part]:
+        """Lock the source tables, create missing local ones, and return each one's definition and size.
+
+        Raises RestartError if a table was renamed, rewritten or removed from the publication.
+        """
         sources = matched(
             self._subscription, publications.published_tables(snapshot, self._subscription, is_for_copy=True)
         )
@@ -120,6 +126,7 @@ class Copier:
         return parts
 
     def _load(self, snapshot: Connection, table: SourceTable, applier: Applier, blocks: range | None) -> int:
+        """Copy a published table's rows, or those in a range of heap blocks, and return their count."""
         count = 0
         for chunk in copy_text.chunks(source.copy_rows(snapshot, table, blocks), _CHUNK_BYTES):
             applier.insert(texts := copy_text.columns(chunk, len(table.columns)))
@@ -154,7 +161,10 @@ class Copier:
         return staged.first_lsn
 
     def _catch_up(self, parts: Sequence[_Part], starts: dict[int, int], snapshot_lsn: int) -> int:
-        """Apply the changes so far to the staging tables, so that the other tables need not wait for that."""
+        """Replay the changes since their snapshots on the staging tables, and return the LSN reached.
+
+        The other tables then need not wait for that.
+        """
         tables = [(_staging(self._name, one.now), starts[one.now.oid]) for one in parts]
         resumed = {oid for oid, lsn in starts.items() if lsn < snapshot_lsn}
         batch = Batch(self._session, self._name, tables, min(starts.values()), self._begin, resumed)
@@ -175,10 +185,14 @@ class Copier:
         return end_lsn
 
     def _from_staging(self, part: _Part, applier: Applier) -> int:
+        """Insert a staging table's rows into the mirrored table, and return their count."""
         return applier.insert_from(schema.sql_name(_staging(self._name, part.now)))
 
     def _install(self, parts: Sequence[_Part], lsn: int, fill: Callable[[_Part, Applier], int]) -> None:
-        """Give the tables their new definitions and rows. After a crash this is simply repeated."""
+        """Give the tables their new definitions and rows in one transaction, and mark them as copied at `lsn`.
+
+        After a crash this is simply repeated.
+        """
         self._session.execute("SET lock_timeout = '10s'").close()
         self._begin()
         keeping, own_rows = set(), {}
@@ -211,11 +225,13 @@ class Copier:
         records.update(self._gateway, self._name, joining)
 
     def _count(self, part: _Part) -> int:
+        """Return the current row count of the local mirrored table."""
         return int(
             self._session.execute(f"SELECT count(*) FROM {schema.sql_name(part.table)}").fetchall()[0][0]
         )
 
     def _begin(self) -> None:
+        """Begin a transaction in the local session, unless one is open."""
         if self._session.context.connections.transactions.explicit is None:
             self._session.execute("BEGIN").close()
 
@@ -227,6 +243,7 @@ class Copier:
         return generation
 
     def _update(self, part: _Part, change: Callable[[MirroredTable], MirroredTable]) -> None:
+        """Apply `change` to the catalog's record of a table that is being copied, and publish it."""
         records.update(
             self._gateway, self._name, lambda one: one.with_table(change(one.table(part.table.key)))
         )

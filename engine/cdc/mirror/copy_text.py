@@ -30,7 +30,7 @@ def chunks(lines: Iterable[list[bytes]], chunk_bytes: int) -> Iterator[bytearray
 
 
 def columns(chunk: bytearray, count: int) -> list[pa.ChunkedArray]:
-    """Parse a chunk into `count` columns."""
+    """Parse a chunk of COPY text into `count` unescaped Arrow string columns."""
     names = list(map(str, range(count)))
     reading = csv.ReadOptions(column_names=names, skip_rows=1, block_size=len(chunk), use_threads=False)
     converting = csv.ConvertOptions(
@@ -40,6 +40,7 @@ def columns(chunk: bytearray, count: int) -> list[pa.ChunkedArray]:
 
 
 def _unescaped(column: pa.ChunkedArray) -> pa.ChunkedArray:
+    """Replace COPY's backslash escapes in a string column with the characters that they stand for."""
     if any(b"\\" in piece.buffers()[2].to_pybytes() for piece in column.chunks):
         for escape, meant in _ESCAPES:
             column = pc.replace_substring(column, escape, meant)

@@ -78,12 +78,15 @@ class Migrations:
         self._connection, self._name, self._progress, self._copying = connection, name, progress, copying
 
     def are_due(self) -> bool:
-        """Return whether there is anything to follow."""
+        """Return whether the publisher's catalog has table changes that the mirror has yet to follow."""
         with publications.catalog_snapshot(self._connection):
             return bool(list(self._steps()))
 
     def follow(self) -> None:
-        """Follow all changes. The session must have no transaction, in which DDL would copy the tables."""
+        """Add, alter, rename, drop or mark as stale the local tables, to match the publisher's catalog.
+
+        The session must have no transaction, in which DDL would copy the tables.
+        """
         self._session.execute("SET lock_timeout = '2s'").close()
         with publications.catalog_snapshot(self._connection):
             while steps := list(self._steps()):
@@ -92,6 +95,7 @@ class Migrations:
         self._session.execute("RESET lock_timeout").close()
 
     def _steps(self) -> Iterator[_Step]:
+        """Yield an action for each changed or newly published table, and record which cannot be mirrored."""
         copying = self._copying()
         subscription = records.find(self._gateway, self._name)
         published = publications.published_tables(self._connection, subscription)
@@ -116,6 +120,10 @@ class Migrations:
     def _step(
         self, subscription: Subscription, table: MirroredTable, now: SourceTable | None
     ) -> _Step | None:
+        """Return the action that adapts a table to its current source, or None if it needs none.
+
+        Changes of metadata alone are recorded at once. Raises TableError if the subscription stops on this change.
+        """
         reason = _GONE if now is None else schema.conflict(table.source, now)
         if reason and subscription.stops_on_change and (table.is_streamed or now is None):
             raise unfollowable(self._name, table, reason)
@@ -136,7 +144,7 @@ class Migrations:
         return None
 
     def _unpublished_change(self, before: SourceTable, now: SourceTable) -> str:
-        """Return why rows may have changed without a message in the stream, if they may."""
+        """Return why rows may have changed without a message in the stream, or "" if there is no such sign."""
         if before.membership != now.membership:
             return "it was published anew"
         if not before.columns_version:  # An earlier release has recorded it.
@@ -152,11 +160,13 @@ class Migrations:
         return "a partition was attached" if is_attached else ""
 
     def _mark(self, table: MirroredTable, reason: str, *, is_gone: bool = False) -> None:
+        """Mark a table as stale in the catalog, with a reason, which takes it out of the stream."""
         records.put_table(
             self._gateway, self._name, table.made_stale(reason, self._progress.as_of_us, is_gone=is_gone)
         )
 
     def _add_columns(self, table: MirroredTable, now: SourceTable) -> None:
+        """Add a source's new columns to the local table, or mark it as stale if that needs a new copy."""
         with suppress(TableError, LockTimeoutError), table_errors(self._name, table):
             schema.check_names([now])
             if schema.add_columns(self._session, self._connection, table, now):
@@ -171,7 +181,7 @@ class Migrations:
         records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 
     def _remove(self, table: MirroredTable) -> None:
-        """Drop a dropped table here too, unless that would lose something that was made here."""
+        """Mark a table as having no source. If that was dropped, drop it too, unless local work would be lost."""
         self._mark(table, _GONE, is_gone=True)
         if (
             table.is_created
@@ -183,6 +193,7 @@ class Migrations:
                 records.update(self._gateway, self._name, lambda one: one.without_table(table.key))
 
     def _has_own_parts(self, mirrored: MirroredTable) -> bool:
+        """Return whether dropping a mirror could lose local rows, dependents, grants, indexes or a sort key."""
         catalog, relation = self._gateway.catalog, (RELATION, *mirrored.key)
         if (table := catalog.listed_table(*mirrored.key)) is None:
             return False
@@ -220,13 +231,16 @@ class Migrations:
         records.put_table(self._gateway, self._name, table.with_source(now))
 
     def _is_free(self, key: tuple[str, str]) -> bool:
+        """Return whether a relation name is unused, or used only by the view that a rename left behind."""
         return (RELATION, *key) not in self._gateway.catalog.objects() or self._is_former_name(key)
 
     def _is_former_name(self, key: tuple[str, str]) -> bool:
+        """Return whether a name is that of the view left behind when a mirrored table was renamed."""
         return any(
             one.key == ("VIEW", *key) and _FORMER_NAME in one.sql for one in self._gateway.catalog.definitions
         )
 
     def _free(self, key: tuple[str, str]) -> None:
+        """Drop the view that a rename left under this name, if any, so that a table can take the name."""
         if self._is_former_name(key):
             self._session.execute(f"DROP VIEW {'.'.join(map(quote_identifier, key))}").close()

@@ -56,6 +56,7 @@ class Change(NamedTuple):
 
 
 class Truncate(NamedTuple):
+    """This message says that the tables with these OIDs were truncated."""
     oids: tuple[int, ...]
 
 
@@ -120,6 +121,7 @@ def parse_lsn(text: str) -> int:
 
 
 def _values(data: bytes, at: int) -> tuple[Values, int]:
+    """Decode the row at an offset of a message, and return its values and the offset after it."""
     (count,) = _uint16(data, at)
     at += 2
     values: list[bytes | Unchanged | None] = []
@@ -136,6 +138,7 @@ def _values(data: bytes, at: int) -> tuple[Values, int]:
 
 
 def _relation(data: bytes) -> Relation:
+    """Decode a Relation message into the table's OID and column names."""
     at = data.index(0, data.index(0, _BODY + 4) + 1) + 2  # Skip the schema, name and replica identity.
     (count,) = _uint16(data, at)
     at += 2

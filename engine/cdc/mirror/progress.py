@@ -48,7 +48,7 @@ class Progress:
         self._unreached.append(state)
 
     def time_at(self, lsn: int) -> int:
-        """Return the `as_of_us` of a database that has everything before an LSN."""
+        """Return the source's time up to which everything is applied once an LSN is reached."""
         return max([self.as_of_us, *(one.time_us for one in self._unreached if one.wal_lsn <= lsn)])
 
     def reach(self, lsn: int, time_us: int = 0) -> None:
@@ -101,6 +101,7 @@ def status_of(
 
 
 def _notices(table: MirroredTable) -> tuple[str, ...]:
+    """Return a table's notices, with one more if it keeps rows that only a resync would remove."""
     kept = "it keeps rows that the publisher lacks, until REFRESH PUBLICATION WITH (resync = true)"
     return (
         (*table.notices, kept)

@@ -121,6 +121,7 @@ _Attribute = tuple[SourceColumn, bool, str]
 
 
 def _columns(connection: Connection, oids: Collection[int]) -> dict[int, list[_Attribute]]:
+    """Read the columns of these tables from the publisher's catalog, and return them by table OID."""
     found: dict[int, list[_Attribute]] = defaultdict(list)
     rows = connection.query(_COLUMNS.format(tables=", ".join(map(str, oids)))) if oids else []
     for oid, number, name, base, modifier, dimensions, generated, labels, version in rows:
@@ -133,7 +134,7 @@ def _columns(connection: Connection, oids: Collection[int]) -> dict[int, list[_A
 
 
 def _table(oid: int, entries: list[dict[str, Any]], attributes: list[_Attribute]) -> SourceTable:
-    """Combine a table's rows of `_TABLES`, one for each publication."""
+    """Build a published table's definition from its columns and its catalog entry in each publication."""
     first, listed = entries[0], {_published_columns(entry, attributes) for entry in entries}
     if len(listed) > 1:
         raise NotSupportedError(f'the publications have different column lists for table "{first["name"]}"')
@@ -160,6 +161,7 @@ def _table(oid: int, entries: list[dict[str, Any]], attributes: list[_Attribute]
 
 
 def _published_columns(entry: dict[str, Any], attributes: list[_Attribute]) -> tuple[SourceColumn, ...]:
+    """Return the columns that one publication sends: its column list, or all but unpublished generated ones."""
     if numbers := (entry["entry"] or {}).get("prattrs"):
         return tuple(column for column, _, _ in attributes if column.number in numbers)
     has_generated = entry["publication"].get("pubgencols") == "s"
@@ -198,7 +200,7 @@ def _with_row_filter(
 
 
 def exists(connection: Connection, table: SourceTable) -> bool:
-    """Return whether a table has not been dropped."""
+    """Return whether a table still exists on the publisher, by its OID."""
     return bool(connection.query(f"SELECT 1 FROM pg_class WHERE oid = {table.oid}"))
 
 

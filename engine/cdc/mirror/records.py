@@ -61,6 +61,10 @@ def put(gateway: Gateway, name: str, subscription: Subscription | None) -> None:
 
 
 def _publish(gateway: Gateway, name: str, subscription: Subscription | None) -> None:
+    """Publish a catalog with this subscription, or without it for None, if that changes anything.
+
+    The caller holds the write lock.
+    """
     catalog = gateway.catalog
     by_name = {one.name: one for one in catalog.subscriptions} | {name: subscription}
     changed = replace(

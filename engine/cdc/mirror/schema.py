@@ -40,7 +40,7 @@ def local_key(published: SourceTable) -> tuple[str, str]:
 
 
 def check_names(tables: Collection[SourceTable]) -> None:
-    """Refuse names that cannot be used here."""
+    """Raise NotSupportedError if published names differ only in case or are reserved, or a table has no columns."""
     _check_distinct("tables", [".".join(local_name(table)) for table in tables])
     for table in tables:
         _check_distinct(f'columns of "{table.name}"', [column.name for column in table.columns])
@@ -57,6 +57,7 @@ def check_names(tables: Collection[SourceTable]) -> None:
 
 
 def _check_distinct(what: str, names: Sequence[str]) -> None:
+    """Raise NotSupportedError if two published names differ only in case."""
     seen: dict[str, str] = {}
     for name in names:
         if (other := seen.setdefault(folded(name), name)) != name:
@@ -164,7 +165,10 @@ def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTabl
 
 
 def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, keeps_rows: bool) -> None:
-    """Alter a table for a copy, in the copy's transaction. With `keeps_rows`, existing values must survive."""
+    """Give a local table the published columns, types and key, in a copy's transaction.
+
+    With `keeps_rows`, existing values must survive.
+    """
     table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
     renames, wanted = _renames(mirrored, now, present), wanted_types(session, mirrored, now)
     key = {folded(renames.get(folded(name), name)): present[folded(name)] for name in table.primary_key}
@@ -224,6 +228,7 @@ def _renames(mirrored: MirroredTable, now: SourceTable, present: Collection[str]
 
 
 def _is_widened(old: str, new: str) -> bool:
+    """Return whether the new type is the old one, or a wider integer type."""
     return old == new or (old in _INTEGERS and new in _INTEGERS[_INTEGERS.index(old) :])
 
 
@@ -250,5 +255,6 @@ def _add_column(
 
 
 def _types(session: LocalSession, mirrored: MirroredTable) -> dict[str, str]:
+    """Return the DuckDB types of a mirror's local columns by case-folded name."""
     table = target_of(session.context.gateway.catalog, mirrored)
     return {folded(column.name): column.type for column in table.columns}

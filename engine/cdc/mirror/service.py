@@ -45,6 +45,7 @@ class SubscriptionService:
         self._is_closed = False
 
     def create(self, new: NewSubscription, user: str) -> Sequence[Notice]:
+        """Create a subscription with its slot and local tables, and return notices. A failure undoes this."""
         subscription = Subscription(
             new.name,
             new.conninfo,
@@ -88,6 +89,10 @@ class SubscriptionService:
         return [*created, *notices]
 
     def refresh(self, name: str, user: str, *, copy_data: bool, resync: bool = False) -> Sequence[Notice]:
+        """Match a subscription's tables to its publications, clear its error, and return any notices.
+
+        If changes were lost, the slot is recreated and all tables are copied again. `resync` also copies all.
+        """
         with self._changing(name), subscriber_session(self._open_session, name, user) as session:
             subscription = _with_slot(records.find(self._gateway, name))
             with closing(Connection(subscription.conninfo, interruption.check)) as connection:
@@ -95,6 +100,7 @@ class SubscriptionService:
                 return self._refresh(session, connection, subscription, copy_data=copy_data, resync=resync)
 
     def verify(self, name: str) -> Sequence[VerifiedTable]:
+        """Compare each mirrored table's row count and checksum with the publisher's, at one LSN."""
         with (
             subscriber_session(self._open_session, name) as session,
             closing(
@@ -109,28 +115,34 @@ class SubscriptionService:
             return verification.compare(session, snapshot, *aligned)
 
     def set_stops_on_change(self, name: str, *, stops: bool) -> None:
+        """Set whether a schema change on the publisher stops the subscription, instead of being followed."""
         self._alter(name, lambda one: replace(one, stops_on_change=stops))
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
+        """Pause a subscription, or resume it and clear its errors. Resuming requires a slot."""
         if is_enabled:
             self._alter(name, lambda one: replace(_without_errors(_with_slot(one)), is_enabled=True))
         else:
             self._alter(name, lambda one: replace(one, is_enabled=False))
 
     def set_connection(self, name: str, conninfo: str) -> None:
+        """Store a new connection string, and refresh the subscription if it was restored without its password."""
         address = address_of(conninfo)
         self._alter(name, lambda one: replace(one, conninfo=conninfo, address=address))
         if (subscription := records.find(self._gateway, name)).lacks_password and subscription.slot:
             self.refresh(name, subscription.owner, copy_data=True)
 
     def release_slot(self, name: str) -> None:
+        """Disable a subscription and forget its replication slot, which stays on the publisher."""
         self._alter(name, lambda one: replace(one, slot="", is_enabled=False))
 
     def drop(self, name: str) -> Sequence[Notice]:
+        """Stop and drop a subscription with its slot, and return notices about the slot. The tables stay."""
         with self._changing(name):
             return self._drop(records.find(self._gateway, name))
 
     def statuses(self) -> Sequence[SubscriptionStatus]:
+        """Return each subscription's status. Progress and lag are known only on the primary."""
         workers = self._workers if self._gateway.accepts_writes else {}
         # The lag comes first: a table is marked stale before the others move on.
         lags_s = {name: worker.progress.lag_s for name, worker in list(workers.items())}
@@ -140,6 +152,7 @@ class SubscriptionService:
         ]
 
     def wake(self) -> None:
+        """On the primary, start a worker for each subscription that has a slot and no running worker."""
         with self._guard:
             if self._is_closed or not self._gateway.accepts_writes:
                 return
@@ -149,6 +162,7 @@ class SubscriptionService:
                     self._workers[one.name] = Worker(self._gateway, self._open_session, one.name)
 
     def close(self) -> None:
+        """Stop all workers and wait for them, and let no new ones start."""
         with self._guard:
             self._is_closed = True
         for worker in list(self._workers.values()):
@@ -156,6 +170,10 @@ class SubscriptionService:
 
     @contextmanager
     def _changing(self, name: str, *, is_new: bool = False) -> Iterator[None]:
+        """Serialize subscription statements, and keep this subscription's worker stopped during the block.
+
+        Raises errors.Error on a standby, or if the subscription is missing or, with `is_new`, exists.
+        """
         if self._gateway.catalog.standby is not None:
             raise standby_write_error()
         with self._statement:
@@ -174,10 +192,12 @@ class SubscriptionService:
                 self.wake()
 
     def _alter(self, name: str, changed: Callable[[Subscription], Subscription]) -> None:
+        """Apply `changed` to a subscription's catalog record while its worker is stopped."""
         with self._changing(name):
             records.update(self._gateway, name, changed)
 
     def _drop(self, subscription: Subscription) -> Sequence[Notice]:
+        """Drop a subscription's slot, catalog record, staging tables and origin, and return the notices."""
         name, slot, is_dropped = subscription.name, subscription.slot, False
         try:
             if slot:
@@ -203,7 +223,7 @@ class SubscriptionService:
     def _repositioned(
         self, session: LocalSession, connection: Connection, subscription: Subscription
     ) -> Subscription:
-        """If the publisher does not continue the origin, start again with a new slot and new copies."""
+        """Return the subscription, with a new slot and all tables stale if its slot cannot continue the mirror."""
         name, slot, origin = subscription.name, subscription.slot, origins.read(session, subscription.name)
         with suppress(continuity.GapError):
             continuity.check_slot(subscription, source.slot_state(connection, slot), origin.lsn)
@@ -265,7 +285,10 @@ def _planned(
     copy_data: bool,
     resync: bool = False,
 ) -> Subscription:
-    """Return what a refresh would make of a subscription."""
+    """Return the subscription with the tables that are published now, without saving it.
+
+    Tables that need a copy are marked as stale, and errors are cleared.
+    """
     with publications.catalog_snapshot(connection):
         published = publications.published_tables(connection, subscription)
     schema.check_names(published.values())
@@ -296,6 +319,7 @@ def _planned(
 
 
 def _without_errors(subscription: Subscription) -> Subscription:
+    """Return the subscription with its own error and its tables' copy errors cleared."""
     tables = tuple(one.with_staleness(error="", hint="") for one in subscription.tables)
     return replace(subscription.with_error(), tables=tables)
 
@@ -314,6 +338,7 @@ def _slot_name(new: NewSubscription) -> str:
 
 
 def _check_slot_is_free(connection: Connection, slot: str, *, is_wanted: bool) -> None:
+    """Raise errors.Error if a slot to create exists, or a slot to use (`is_wanted`) is missing or two-phase."""
     continuity.check_is_one_phase(slot, state := source.slot_state(connection, slot))
     is_there = state.confirmed_lsn is not None
     if is_there and not is_wanted:
@@ -327,6 +352,7 @@ def _check_slot_is_free(connection: Connection, slot: str, *, is_wanted: bool) -
 
 
 def _with_slot(subscription: Subscription) -> Subscription:
+    """Return the subscription unchanged, or raise OperationalError (55000) if it has no slot."""
     if not subscription.slot:
         raise OperationalError(
             f'subscription "{subscription.name}" has no replication slot',

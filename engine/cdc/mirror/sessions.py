@@ -26,7 +26,7 @@ class LocalSession(Protocol):
     def execute(
         self, sql: str, parameters: Parameters = None, rows: pa.RecordBatchReader | None = None
     ) -> Result:
-        """Run one statement, which may read rows as HANDED_IN. Raises errors.Error."""
+        """Run one statement, which may read `rows` as the table `INPUT_ROWS`. Raises errors.Error."""
 
     def cancel(self) -> None:
         """Stop the running statement, from any thread."""

@@ -53,7 +53,7 @@ class SlotState:
 
 
 def check_can_publish(connection: Connection, *, has_failover: bool) -> None:
-    """Refuse a server that cannot be a source."""
+    """Raise errors.Error unless the server has logical WAL and is PostgreSQL 13 or later (17 for failover)."""
     if connection.server_version < _OLDEST_VERSION:
         raise NotSupportedError("the publisher must run PostgreSQL 13 or later")
     if has_failover and connection.server_version < _WITH_FAILOVER:
@@ -105,14 +105,14 @@ def create_slot(connection: Connection, slot: str, *, has_failover: bool) -> Non
 
 
 def copy_slot(connection: Connection, slot: str) -> str:
-    """Return the name of a temporary slot at the position of another."""
+    """Create a temporary copy of a replication slot, and return its name."""
     name = f"duckraft_copy_{uuid.uuid4().hex}"
     connection.query(f"SELECT pg_copy_logical_replication_slot({quote_string(slot)}, '{name}', true)")
     return name
 
 
 def released_state(connection: Connection, slot: str) -> SlotState:
-    """Return `slot_state`, once the source has had the time to notice that our last connection is closed."""
+    """Wait up to 5 s for a slot to become inactive, as after closing its connection, and return its state."""
     deadline_s = time.monotonic() + _RELEASE_S
     while (state := slot_state(connection, slot)).is_active and time.monotonic() < deadline_s:
         connection.query("SELECT pg_sleep(0.02)")
@@ -196,5 +196,6 @@ def stream(connection: Connection, slot: str, publications: Sequence[str], lsn: 
 
 
 def _relation(table: SourceTable) -> str:
+    """Return a published table's quoted name for a FROM clause, with ONLY unless it is partitioned."""
     only = "" if table.is_partitioned else "ONLY "
     return f"{only}{quote_identifier(table.schema)}.{quote_identifier(table.name)}"

@@ -86,6 +86,7 @@ def losses(texts: pa.Array | pa.ChunkedArray, column: SourceColumn, target: str)
 
 
 def _scalar(text: str, base: str, target: str) -> str:
+    """Return SQL that converts PostgreSQL's text of a non-array value to the DuckDB type `target`."""
     if base == "numeric" and target.startswith("DECIMAL"):
         return f"TRY_CAST({text} AS {target})"
     if target == "JSON":  # DuckDB rejects a lone surrogate, for example.
@@ -103,6 +104,7 @@ def _fixed(column: SourceColumn) -> str:
 
 
 def _decimal(modifier: int) -> str:
+    """Return the DECIMAL type for a PostgreSQL numeric's type modifier, or VARCHAR if it is too wide."""
     if modifier < 0:
         return NUMERIC
     precision, scale = (modifier - 4) >> 16, (((modifier - 4) & 0x7FF) ^ 0x400) - 0x400

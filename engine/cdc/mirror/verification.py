@@ -28,7 +28,10 @@ _CHUNK_BYTES = 32 << 20
 def align(
     session: LocalSession, snapshot: Connection, subscription: Subscription
 ) -> tuple[int, Subscription]:
-    """Give a session and a replication connection snapshots of one LSN, while no worker runs. Raises errors.Error."""
+    """Advance the mirror to a new snapshot of the publisher, and begin a local snapshot there.
+
+    Return that LSN and the current subscription. No worker may run meanwhile. Raises errors.Error.
+    """
     name = subscription.name
     if not subscription.is_active:
         raise OperationalError(
@@ -64,7 +67,10 @@ def align(
 def compare(
     session: LocalSession, snapshot: Connection, lsn: int, subscription: Subscription
 ) -> Sequence[VerifiedTable]:
-    """Compare the tables in the snapshots of `align`. Raises errors.Error."""
+    """Return whether each table's count and checksum match the publisher's, in the snapshots of `align`.
+
+    Raises errors.Error.
+    """
     appliers = {
         one.key: Applier(session, subscription.name, one) for one in subscription.tables if not one.stale
     }
@@ -88,5 +94,6 @@ def compare(
 
 
 def _checksums(snapshot: Connection, table: MirroredTable, applier: Applier) -> Iterator[tuple[int, int]]:
+    """Read a table from the publisher, and yield each chunk's row count and checksum in local types."""
     for chunk in copy_text.chunks(source.copy_rows(snapshot, table.source, None), _CHUNK_BYTES):
         yield applier.checksum(copy_text.columns(chunk, len(table.source.columns)))

@@ -60,23 +60,28 @@ class Worker:
         join_canceling(self._thread, self._cancel)
 
     def _cancel(self) -> None:
+        """Cancel the running statements of all the worker's local sessions."""
         for session in self._sessions.copy():
             session.cancel()
 
     @property
     def _is_wanted(self) -> bool:
+        """Return whether the worker should go on: it was not stopped, and this node accepts writes."""
         return not self._stopping.is_set() and self._gateway.accepts_writes
 
     def _check(self, *, is_copy: bool = False) -> None:
+        """Raise QueryCanceledError if the worker must stop or, for a copy, the subscription is inactive."""
         if not self._is_wanted or (is_copy and not self._subscription.is_active):
             raise QueryCanceledError("the subscription's worker was stopped")
 
     @property
     def _subscription(self) -> Subscription:
+        """Return the worker's subscription as the current catalog has it."""
         return records.find(self._gateway, self._name)
 
     @contextmanager
     def _session(self) -> Iterator[LocalSession]:
+        """Open a local session as the subscription's owner, which stopping the worker cancels."""
         with subscriber_session(self._open_session, self._name, self._subscription.owner) as session:
             self._sessions.add(session)
             try:
@@ -85,6 +90,10 @@ class Worker:
                 self._sessions.discard(session)
 
     def _run(self) -> None:
+        """Retry the stream with backoff until the worker stops.
+
+        One table's error marks it as stale, unless `stops_on_change`. Other permanent errors stop the subscription.
+        """
         delay_s = _RETRY_MIN_S
         while self._is_wanted:
             error = self._outcome(self._attempt)
@@ -120,6 +129,10 @@ class Worker:
         return None
 
     def _attempt(self) -> None:
+        """Connect, check the slot, follow schema changes, start due copies, and then apply the stream.
+
+        This returns when a copy is ready to join. An inactive subscription's slot is only sampled.
+        """
         subscription, progress = self._subscription, self.progress
         connect = partial(Connection, subscription.conninfo, self._check)
         with self._session() as session:
@@ -178,6 +191,7 @@ class Worker:
         return False
 
     def _copy(self, tables: Sequence[MirroredTable]) -> None:
+        """Copy stale tables once, in the copy thread. On failure, record the error and when to retry."""
         def attempt() -> None:
             with self._session() as session:
                 Copier(session, self._subscription, self.progress, partial(self._check, is_copy=True)).run(
@@ -203,12 +217,14 @@ class Worker:
         self._copying = frozenset()
 
     def _update(self, key: tuple[str, str], change: Callable[[MirroredTable], MirroredTable]) -> None:
+        """Apply `change` to a mirrored table's catalog record. A failure is only noted in the progress."""
         try:
             records.update(self._gateway, self._name, lambda one: one.with_table(change(one.table(key))))
         except Error as error:  # The next attempt meets the cause again.
             self.progress.error = error
 
     def _stop_if_permanent(self, error: Error) -> None:
+        """Record an error in the catalog, which stops the subscription, if a retry cannot fix it."""
         if is_permanent(error):
             hint = error.hint or f"Remove the cause, then run ALTER SUBSCRIPTION {self._name} ENABLE."
             oid = error.oid if isinstance(error, TableError) else 0

@@ -87,24 +87,32 @@ class CapturedFeed:
 
     @property
     def catalog(self) -> Catalog:
+        """Return the metadata group's catalog as of the current position."""
         if self._home.catalog is None:
             raise InternalError("a base backup has no catalog")
         return self._home.catalog
 
     @property
     def position(self) -> int:
+        """Return the log position or commit time up to which all changes were delivered."""
         return self._logs.position
 
     @property
     def time_us(self) -> int:
+        """Return a time before which all acknowledged commits were delivered."""
         return self.position if self._is_time else self._home.time_us
 
     def snapshot(self) -> list[str]:
+        """Restore the tables' rows as of the feed's start into the buffers, and return a query for each."""
         caught = list(self._caught.values())
         read_snapshot(self._subscriber.gateway, self._timeline, self.start, caught, self._owners)
         return [f"SELECT * EXCLUDE (change, sign) FROM {one.name}" for one in caught]
 
     def decode(self, limit: int | None) -> Decoded | None:
+        """Return the next batch of commits or the next catalog change up to `limit`, or None for now.
+
+        This invalidates the previous batch's queries. Raises UncapturedError if the log lacks a local table's rows.
+        """
         for caught in self._caught.values():
             caught.clear()
         if not self._is_checked and (ended := self._check(self.position)) is not None:
@@ -119,6 +127,7 @@ class CapturedFeed:
         return None
 
     def close(self) -> None:
+        """Close the feed's DuckDB connection, which drops its row buffers."""
         self.connection.close()
 
     # Rows
@@ -156,6 +165,7 @@ class CapturedFeed:
         return size_bytes
 
     def _watch_progress(self) -> None:
+        """After 10 s without progress, raise OperationalError if a group's log will never continue."""
         if self.position != self._advanced[0]:
             self._advanced = self.position, time.monotonic()
         elif time.monotonic() > self._advanced[1] + _STALLED_S:
@@ -166,10 +176,12 @@ class CapturedFeed:
     # Catalogs
 
     def _take_catalog(self, entry: Entry) -> None:
+        """Consume a catalog change from its log, and update which groups' logs are read."""
         self._logs.logs[entry.log].take()
         self._follow()
 
     def _follow(self) -> None:
+        """Read the logs of the groups that now have tables, and record which have each table's changes."""
         grouped = self.catalog.grouped if self._is_time else {}
         self._logs.follow({group.lower() for one in grouped.values() for group in one.groups})
         for key in self._subscriber.keys:
@@ -193,6 +205,7 @@ class CapturedFeed:
         return Decoded([CatalogChange(self.position, self.position, 0, b"")], (), table)
 
     def _is_whole(self) -> bool:
+        """Return whether the logs have all changes here: every table is captured, and none is redefined."""
         return self._redefined() is None and not self._uncaptured()
 
     def _redefined(self) -> Table | None:
@@ -204,12 +217,15 @@ class CapturedFeed:
         return None
 
     def _catalogs(self, key: Key) -> Iterable[Catalog | None]:
+        """Return the current catalogs of the metadata group and of the groups that log a table's changes."""
         return (self._logs.logs[name].catalog for name in {HOME, *self._owners[key]})
 
     def _is_changing(self, key: Key) -> bool:
+        """Return whether the metadata group or one of a table's groups shows unfinished DDL on it."""
         return any(one is not None and is_changing(one, key) for one in self._catalogs(key))
 
     def _uncaptured(self) -> list[Key]:
+        """Return the subscribed tables whose changed rows are not all in the logs that this feed reads."""
         keys, grouped = self._subscriber.keys, () if self._is_time else self.catalog.grouped
         return [
             key
@@ -237,12 +253,14 @@ class CapturedFeed:
         self._logs.trust()
 
     def _all_capture(self) -> bool:
+        """Return whether all existing subscribed tables are captured, and every group has that setting."""
         setting = self.catalog.archive.capture
         logs = self._logs.logs.values()
         lacks = any(self.catalog.listed_table(*key) for key in self._uncaptured())
         return not lacks and all(one.catalog and one.catalog.archive.capture == setting for one in logs)
 
     def _find(self, key: Key) -> Table:
+        """Return a table as defined at the current position. Raises UncapturedError or 42P01 if it is missing."""
         if (table := self.catalog.listed_table(*key)) is not None:
             return table
         if not self._is_time:
@@ -259,4 +277,5 @@ class CapturedFeed:
         return replace(table, columns=tuple(one for one in table.columns if one.name not in generated))
 
     def _text(self, position: int) -> str:
+        """Format a log position or commit time, with its timeline, as subscribers see it."""
         return positions.position_text(self._timeline.name, position, is_time=self._is_time)

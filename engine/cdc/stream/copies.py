@@ -76,31 +76,42 @@ class Copy:
 
     @property
     def connection(self) -> duck.Connection:
+        """Return the connection to the private copy, on which the feed's queries run."""
         return self.decoder.connection
 
     @property
     def catalog(self) -> Catalog:
+        """Return the copy's catalog as of the current position."""
         return self.decoder.catalog
 
     @property
     def position(self) -> int:
+        """Return the log position up to which the copy has applied all changes."""
         return self.decoder.position
 
     @property
     def time_us(self) -> int:
+        """Return a time before which the copy has applied all acknowledged commits."""
         return self.decoder.time_us
 
     def snapshot(self) -> list[str]:
+        """Return a query for each subscribed table's rows in the copy. This must precede `decode`."""
         return [rows_of(table) for table in self.tables]
 
     def decode(self, limit: int | None) -> Decoded | None:
+        """Replay the next changes up to `limit` and return their batch, or None if there are none yet."""
         return self.decoder.decode(limit)
 
     def close(self) -> None:
+        """Close the copy, delete its files and free its slot, without being interrupted."""
         with interruption.uninterruptible():
             self._stack.close()
 
     def _replay_to_start(self, stack: ExitStack) -> Decoder:
+        """Restore the newest usable base backup, replay it to the start position, and return its decoder.
+
+        Raises errors.Error if the position has expired or is past the end of the archive.
+        """
         beginning = self._beginning
         text = positions.position_text(self._timeline.name, beginning.after)
         is_strict = beginning.is_exact and not beginning.with_snapshot
@@ -128,6 +139,7 @@ class Copy:
         return (base for base in bases if base.end <= beginning.after or not beginning.is_exact)
 
     def _open(self, stack: ExitStack, base: BaseBackup) -> Decoder:
+        """Fetch a base backup into a scratch directory, and return a decoder on it. `stack` cleans up."""
         scratch = self._subscriber.gateway.scratch.path
         path = scratch / f"subscription-{uuid.uuid4().hex}"
         stack.callback(shutil.rmtree, path, ignore_errors=True)
@@ -139,6 +151,7 @@ class Copy:
         return stack.enter_context(closing(Decoder(replayed, changes, self._subscriber.keys)))
 
     def _found(self) -> list[Table]:
+        """Return the subscribed tables as of the start. Raises if one is missing, distributed or forbidden."""
         decoder = self.decoder
         for key, table in zip(self._subscriber.keys, decoder.tables, strict=True):
             if table is None and key in decoder.catalog.grouped:

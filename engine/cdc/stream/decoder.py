@@ -153,7 +153,10 @@ class Decoder:
             watch.caught = ChangeBuffer(self.connection, number, table, rows)
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """Apply the next changes up to `limit`, or return None. This invalidates the previous batch's queries."""
+        """Replay the next changes up to `limit` and return their batch, or None if there are none yet.
+
+        This invalidates the previous batch's queries.
+        """
         catches = [watch.caught for watch in self._watches if watch.caught is not None]
         for caught in catches:
             caught.clear()
@@ -175,6 +178,7 @@ class Decoder:
         self.connection.close()
 
     def _next(self, limit: int | None) -> Change | None:
+        """Consume the next archived change, or return None if there is none up to the position `limit`."""
         interruption.check()
 
         def is_there() -> bool:
@@ -202,6 +206,7 @@ class Decoder:
         return changes
 
     def _pass(self, changes: Sequence[Change]) -> None:
+        """Apply a batch of changes to the copy without reporting their rows."""
         self._replayed.apply(change for change in changes if isinstance(change, Commit))
         self._conclude(changes)
 
@@ -252,6 +257,7 @@ class Decoder:
         return None
 
     def _table(self, key: Key) -> Table | None:
+        """Return the copy's local table of this key with only its stored columns, or None if it is missing."""
         table = self.catalog.table(*key)
         return None if table is None else stored(self._replayed.gateway, table)
 
@@ -266,6 +272,7 @@ class Decoder:
         return is_changing(catalog, key, has_committed=has_committed)
 
     def _checkpoint_if_due(self) -> None:
+        """Checkpoint the copy if its unwritten changes are large, or the last checkpoint is a minute old."""
         is_old = self._unwritten_bytes > 0 and time.monotonic() > self._written_at + _CHECKPOINT_S
         if is_old or self._unwritten_bytes > _CHECKPOINT_BYTES:
             self._replayed.checkpoint()

@@ -51,7 +51,7 @@ class Entry:
     ends: str = ""
 
     def captured(self) -> Iterable[Operation]:
-        """Return the entry's CAPTURED directives."""
+        """Return the operations that carry a commit's captured old and new rows. Other changes have none."""
         if self.kept is None and isinstance(self.change, Commit):
             return self.change.parts.captured()
         return self.kept or ()
@@ -88,6 +88,7 @@ class Log:
 
     @property
     def catalog(self) -> Catalog | None:
+        """Return the catalog as of the entries taken, or None if the log does not go back that far."""
         if isinstance(self._catalog, bytes):
             self._catalog = decode_catalog(self._catalog)
         return self._catalog
@@ -99,6 +100,7 @@ class Log:
 
     @property
     def _reached(self) -> int:
+        """Return the time or position up to which the archived log has been read."""
         return self._changes.until_us if self._is_time else self._changes.position
 
     def read(self, limit: int | None = None) -> bool:
@@ -118,17 +120,19 @@ class Log:
         return False
 
     def take(self) -> Entry:
-        """Remove the first entry."""
+        """Remove and return the first entry, advancing the log's time and catalog past it."""
         entry = self.entries.popleft()
         self._pass(entry.change)
         return entry
 
     def _pass(self, change: Change) -> None:
+        """Advance the log's time to a change, and adopt its catalog if it has a newer one."""
         self.time_us = max(self.time_us, change.time_us)
         if isinstance(change, CatalogChange) and change.position > self._catalog_position:
             self._catalog = change.data
 
     def _describe(self, entry: Entry, commit: Commit) -> None:
+        """Note which distributed transaction a commit decides or ends, and cache its rows if it is small."""
         if commit.size_bytes <= _KEPT_BYTES:
             entry.kept = list(commit.parts.captured())
         for operation in entry.captured() if self._is_time else ():
@@ -252,12 +256,14 @@ def values_of(captured: Operation) -> list[Row]:
 
 
 def _rows(captured: Operation) -> Iterator[Row]:
+    """Return the rows of a CAPTURED directive as tuples, whether it carries them as values or as Arrow."""
     if captured.rows is None:
         return iter(values_of(captured))
     return (tuple(row.values()) for batch in unpacked(captured.rows.data) for row in batch.to_pylist())
 
 
 def _lacks(group: str, problem: str) -> OperationalError:
+    """Return the error (72000) for a change stream that lacks commits of a replication group."""
     return OperationalError(
         f'the change stream is incomplete: replication group "{group}" {problem}',
         sqlstate="72000",

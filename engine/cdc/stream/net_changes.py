@@ -22,9 +22,10 @@ def values_of(table: Table) -> list[str]:
 
 
 def changes(table: Table, caught: str) -> str:
-    """Return a query for `change`, `kind`, `place` and the values, over the buffer table `caught`.
+    """Return a query that nets the buffer table `caught` into each commit's inserts, updates and deletes.
 
-    Deletes come first, then updates, then inserts, so a unique value is released before another row takes it.
+    Its columns are `change`, `kind`, `place` and the values. Deletes come first, then updates, then inserts, so a
+    unique value is released before another row takes it.
     """
     values = values_of(table)
     listed = ", ".join(values)
@@ -50,7 +51,7 @@ def changes(table: Table, caught: str) -> str:
 
 
 def snapshot(table: Table, rows: str) -> str:
-    """Return a query like that of `changes`, for a snapshot of the table given by the query `rows`."""
+    """Return a query that labels the rows of the query `rows` as a snapshot, with the columns of `changes`."""
     listed = ", ".join(values_of(table))
     return f"SELECT 0, {quote_string(RowKind.SNAPSHOT)}, {_identity(table)}, {listed} FROM ({rows}) present({listed})"
 
@@ -84,6 +85,7 @@ def _identity(table: Table) -> str:
 
 
 def _sort_key(values: Iterable[str]) -> str:
+    """Return SQL for one binary key that sorts by these expressions, ascending with NULLs last."""
     ordered = ", ".join(f"{value}, 'ASC NULLS LAST'" for value in values)
     return f"system.main.create_sort_key({ordered})"
 
@@ -95,4 +97,5 @@ def _digest(values: Iterable[str]) -> str:
 
 
 def _by_sign(gone: RowKind, come: RowKind) -> str:
+    """Return SQL that gives the row kind `gone` for a removed row, and `come` for an added one."""
     return f"CASE WHEN times < 0 THEN {quote_string(gone)} ELSE {quote_string(come)} END"

@@ -55,6 +55,7 @@ class Subscriber:
         return None if role is None else role.name
 
     def _check_in(self, role: str, key: Key, then: Catalog) -> None:
+        """Raise errors.Error unless a past catalog gives a role SELECT on a table, free of row-level security."""
         rules = then.access.with_roles_of(self.gateway.access.rules)
         _check_sees_all_rows(rules, role, key)
         if not rules.may_on(role, (RELATION, *key), TablePrivilege.SELECT):
@@ -66,6 +67,7 @@ class Subscriber:
 
 
 def _check_sees_all_rows(rules: Access, role: str, key: Key) -> None:
+    """Raise NotSupportedError if a table's row-level security policies apply to a role."""
     if rules.is_subject(role, (RELATION, *key)):
         raise NotSupportedError(
             f'SUBSCRIBE is not supported with row-level security on "{key[1]}"',

@@ -56,6 +56,7 @@ class Replay:
         duck.execute(self.connection, sql)
 
     def _defined(self, caught: ChangeBuffer) -> Table:
+        """Return the full definition of a buffer's table from the copy's current catalog."""
         return self._gateway.catalog.tables[caught.table.key]
 
     def _targets(
@@ -77,6 +78,7 @@ class Replay:
         return target_of
 
     def _catch(self, caught: ChangeBuffer, shard: int, operations: Iterable[_Numbered]) -> None:
+        """Replay operations on one shard of a subscribed table, and buffer the rows that they change."""
         has_numbers = all(column.name.lower() != "rowid" for column in self._defined(caught).columns)
         for is_listed, some in groupby(operations, key=lambda one: has_numbers and _lists_rows(one[1])):
             waiting = list(some)
@@ -104,6 +106,7 @@ class Replay:
         )
 
     def _catch_one(self, caught: ChangeBuffer, shard: int, change: int, operation: Operation) -> None:
+        """Replay one operation, and buffer the rows that it removed and added under its commit's number."""
         changes = RowChanges(
             self._gateway, self.connection, self._defined(caught), shard, caught.table.columns
         )
@@ -120,6 +123,7 @@ def rows_of(table: Table) -> str:
 
 
 def _listed(table: Table) -> str:
+    """Return a table's column names, quoted and separated by commas."""
     return ", ".join(quote_identifier(column.name) for column in table.columns)
 
 

@@ -97,13 +97,14 @@ def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
 
 
 def _ask_capture(gateway: Gateway, keys: Sequence[Key]) -> None:
+    """Ask the primary to log these tables' changed rows, unless it already does. Errors are ignored."""
     if gateway.open_session is not None and not all(is_streamed(gateway.catalog, key) for key in keys):
         with suppress(Error), closing(gateway.open_session(Client(application="subscribe"))) as session:
             session.execute(_position_request(gateway, keys)).close()
 
 
 def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
-    """Run SUBSCRIBE POSITION OF on the primary."""
+    """Run SUBSCRIBE POSITION OF: enable capture, flush the archive, and return its end position and time."""
     gateway = context.gateway
     archiver = gateway.shared(Archiver)
     name = archiver.timeline().name
@@ -156,6 +157,7 @@ def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
 
 
 def _no_table(name: tuple[str, ...]) -> ProgrammingError:
+    """Return the error (42P01) for a name in SUBSCRIBE that is not a table of this database."""
     return ProgrammingError(
         f"table {format_table_name(name)} does not exist",
         sqlstate="42P01",

@@ -128,6 +128,7 @@ class Subscription:
     # Feeds
 
     def _open(self, beginning: StartPoint) -> Feed:
+        """Open a feed at a start point: of captured rows if the log has them, or else of a private copy."""
         is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
         if self._is_time or is_due:
             try:
@@ -154,6 +155,7 @@ class Subscription:
     # DuckDB holds all of an UPDATE's changes in memory, so a copy may need as much memory as the database had.
 
     def _new_copy(self, beginning: StartPoint) -> Copy:
+        """Create a private copy at a start point, retrying with more memory if it runs out."""
         while True:
             try:
                 return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
@@ -202,11 +204,13 @@ class Subscription:
 
     @property
     def _position(self) -> int:
+        """Return the feed's position, but not before its start or after the subscription's end."""
         feed = self._feed
         return max(feed.position if self._until is None else min(feed.position, self._until), feed.start)
 
     @property
     def _is_over(self) -> bool:
+        """Return whether a bounded subscription has reached its end position."""
         return self._until is not None and self._position >= self._until
 
     def _rows_of_feed(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
@@ -240,6 +244,7 @@ class Subscription:
             self._check()
 
     def _snapshot(self) -> Iterator[list[Row]]:
+        """Yield the tables' rows as of the feed's start in batches, followed by a commit marker."""
         feed = self._feed
         head = self._head(feed.start, feed.time_us)
         for rows in self._fetched([*map(net_changes.snapshot, feed.tables, feed.snapshot())]):
@@ -262,24 +267,30 @@ class Subscription:
             yield [self._mark(RowKind.COMMIT, head)]
 
     def _fetched(self, queries: Sequence[str]) -> Iterator[list[Row]]:
+        """Run the tables' queries as one ordered query, and return an iterator over its batches of rows."""
         connection = self._feed.connection
         duck.execute(connection, net_changes.combined_query(self._tables, queries, self._types))
         return iter(lambda: duck.guarded(lambda: connection.fetchmany(BATCH_ROWS)), [])
 
     def _head_of(self, change: Change) -> Row:
+        """Return the position, time and transaction id with which a change's output rows begin."""
         transaction = change.transaction if isinstance(change, Commit) else ""
         return self._head(change.position, change.time_us, transaction)
 
     def _head(self, position: int, time_us: int, transaction: str = "") -> Row:
+        """Return an output row's first columns: position text, timestamp, and transaction id or None."""
         return self._text(position), to_datetime(time_us), transaction or None
 
     def _row(self, head: Row, fetched: Row) -> Row:
+        """Build an output row from `head` and a fetched row: the table's name, the row kind and the values."""
         return (*head, self._names[fetched[1]], *fetched[2:])
 
     def _mark(self, kind: RowKind, head: Row) -> Row:
+        """Return a commit or progress marker: an output row with NULL for the table and all values."""
         return (*head, None, kind.value, *[None] * len(self._types))
 
     def _text(self, position: int) -> str:
+        """Format a log position or commit time, with its timeline, as subscribers see it."""
         return positions.position_text(self._timeline.name, position, is_time=self._is_time)
 
     # Termination
@@ -297,6 +308,7 @@ class Subscription:
         return None
 
     def _redefined(self, table: Table, position: int) -> Error:
+        """Return the error that ends a subscription after DDL on a table, which says how to resume."""
         name, catalog, text = (
             shown_name(table.schema, table.name),
             self._feed.catalog,
@@ -320,16 +332,19 @@ class Subscription:
         )
 
     def _check(self) -> None:
+        """Raise errors.Error if the subscription was canceled or closed, or may no longer read its tables."""
         interruption.check()
         self._check_open()
         self._subscriber.check(self._feed.catalog)
 
     def _check_open(self) -> None:
+        """Raise QueryCanceledError (57P01) if the subscription has been closed."""
         if self._is_closed:
             raise QueryCanceledError(
                 "subscription canceled because its session ended", sqlstate="57P01"
             ) from None
 
     def _wake(self) -> None:
+        """End the reader's wait for changes and interrupt its DuckDB query, for a cancel or close."""
         self._woken.set()
         duck.interrupt(self._feed.connection)
