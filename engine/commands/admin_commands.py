@@ -14,7 +14,7 @@ _UNKNOWN = ("42601", "42P01")
 
 
 def administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose kind is ADMIN. Raises errors.Error."""
+    """Parse an administrative command by the registry, run it and return its result. Raises errors.Error."""
     sql = statement.text
     if statement.object_kind == "DATABASE":
         return databases.run(context, sql, parameters)

@@ -37,6 +37,7 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
 
 
 def _databases(context: Context, tag: str) -> Databases:
+    """Return the server's database manager. Raises NotSupportedError in a cluster or embedded database."""
     gateway = context.gateway
     if gateway.cluster is not None:
         raise NotSupportedError(
@@ -73,6 +74,7 @@ def _create(context: Context, databases: Databases, statement: CreateDatabase, w
 
 
 def _drop(context: Context, databases: Databases, statement: DropDatabase, who: str | None) -> None:
+    """Run DROP DATABASE for its owner or an unrestricted user. The current database cannot be dropped."""
     if statement.if_exists and not databases.exists(statement.name):
         context.notices.append(Notice(f'database "{statement.name}" does not exist, skipping'))
         return
@@ -86,10 +88,12 @@ def _drop(context: Context, databases: Databases, statement: DropDatabase, who: 
 
 
 def _of_owner(who: str | None, name: str | None) -> Permit | None:
+    """Return a check that the role `who` owns the database `name`, or None if either is None."""
     return None if who is None or name is None else partial(_check_owns, who, name)
 
 
 def _check_owns(who: str, name: str, access: Access) -> None:
+    """Raise ProgrammingError (42501) unless the role `who` owns the database."""
     if not access.owns(who, THE_DATABASE):
         raise ProgrammingError(
             f'must be owner of database "{name}"',

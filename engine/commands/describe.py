@@ -367,6 +367,7 @@ def _bound_types(connection: duck.Connection, sql: str) -> dict[int, str] | None
 
 
 def _plan(connection: duck.Connection, sql: str) -> dict[str, Any] | None:
+    """Return DuckDB's bound plan of a statement as parsed JSON, or None if it cannot be planned."""
     try:
         text = duck.rows(connection, "SELECT system.main.json_serialize_plan(?::VARCHAR)", [sql])[0][0]
         plan: dict[str, Any] = json.loads(text)
@@ -378,6 +379,7 @@ def _plan(connection: duck.Connection, sql: str) -> dict[str, Any] | None:
 
 
 def _collect(part: Any, found: dict[int, str]) -> None:
+    """Walk a serialized plan, and record in `found` the resolved type of each numbered parameter."""
     if isinstance(part, dict):
         if part.get("expression_class") == "BOUND_PARAMETER":
             kind = type_text(part["return_type"])
@@ -460,6 +462,7 @@ def _with_nulls(sql: str, types: Sequence[str | None]) -> str:
 
 
 def _null(kind: str | None) -> str:
+    """Return the SQL for a NULL of this type, or a plain NULL if the type is None."""
     return "NULL" if kind is None else f"CAST(NULL AS {kind})"
 
 
@@ -469,6 +472,7 @@ def _replaced(sql: str, replacement: Callable[[int], str | None]) -> str:
 
 
 def _with_casts(sql: str, cast: dict[int, str]) -> str:
+    """Return the SQL with each parameter that is listed in `cast` wrapped in a CAST to its type."""
     if not cast:
         return sql
     return _replaced(sql, lambda number: f"CAST(${number} AS {cast[number]})" if number in cast else None)
@@ -477,6 +481,7 @@ def _with_casts(sql: str, cast: dict[int, str]) -> str:
 def _columns(
     connection: duck.Connection, sql: str, kind: StatementKind, types: Sequence[str]
 ) -> tuple[Column, ...] | None:
+    """Return the columns of a query or RETURNING clause: () for DML without one, None if not describable."""
     text = _with_nulls(sql, types)
     if kind in ROW_WRITES:
         if (returned := returned_query(text)) is None:

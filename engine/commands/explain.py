@@ -111,6 +111,7 @@ def _explain_other(
 
 
 def _explain_query(context: Context, body: str, parameters: Parameters, parts: ExplainParts) -> Result:
+    """Return a query's plan as an EXPLAIN result. With ANALYZE, run it and add the measured costs."""
     from ..executor.queries.scan_report import add_scans, scan_values
     from ..planner.explain import explain, plan_values
 
@@ -180,6 +181,7 @@ def _run_streamed(
     planning_ms: float,
     spread: ReplicaScan | None,
 ) -> Costs:
+    """Run a plan with its fragments streamed as Arrow, discard its rows, and return what it cost."""
     from ..executor.queries import streamed_binding
     from ..executor.queries.scan_counts import counting_scans, scans_of
     from ..monitoring.recorder import recording
@@ -207,6 +209,7 @@ def discard_rows(result: Result) -> int:
 def _explain_dml(
     context: Context, statement: Statement, parameters: Parameters, parts: ExplainParts
 ) -> Result:
+    """Return the shards that a write touches as an EXPLAIN result. With ANALYZE, run the write too."""
     from ..executor.dml import dml
     from ..executor.dml.changes import change
     from ..monitoring.recorder import CHANGE, recording
@@ -244,6 +247,7 @@ def _explain_dml(
 
 
 def _add_path(context: Context, sql: str, lines: list[str], values: Values) -> None:
+    """Add a `path` entry to EXPLAIN's output, which says whether the statement takes the fast path by key."""
     from ..executor.dml.point.execution import path_of
 
     values["path"] = path_of(context, sql)
@@ -311,7 +315,7 @@ def explain_route(context: Context, statement: Statement, parameters: Parameters
 
 
 def group_routes(gateway: Gateway, route: TableRoute, shards: Iterable[int]) -> list[Row]:
-    """Return the `routes_result` rows for these groups of a distributed table."""
+    """Return EXPLAIN ROUTE's (table, shard, contents, node, reason) rows for a distributed table's groups."""
     # Imported lazily: few databases have groups.
     from ..admin.system_tables.distributed import group_labels, groups_of, holds
 

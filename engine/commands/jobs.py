@@ -46,7 +46,7 @@ _WAIT_MIN_S, _WAIT_MAX_S = 0.05, 60.0
 _COMPACTION_S, _IDLE_COMPACTION_S = 2.0, 10.0
 """These are the intervals between compactions of a view, and between checks of a view without deltas."""
 _COMPACTION_REST = 9
-"""This is like `_REST`, but for all compactions together. Unmerged deltas cost a reader little."""
+"""After a compaction, all compactions rest for this multiple of its duration. Unmerged deltas cost a reader little."""
 
 _Key = tuple[str, str]
 _CLEANUP = ("", ""), TableOptions()
@@ -85,10 +85,12 @@ class Jobs:
             join_canceling(thread, self._cancel)
 
     def _cancel(self) -> None:
+        """Cancel the statement that the current job is running, if any."""
         if (session := self._session) is not None:
             session.cancel()
 
     def _is_wanted(self) -> bool:
+        """Return whether the thread should run: there are jobs, and this database is open and takes writes."""
         catalog = self._gateway.catalog
         has_jobs = catalog.has_incremental_views or any(
             one.ttl or one.refresh_interval for one in catalog.options.values()
@@ -96,6 +98,7 @@ class Jobs:
         return (has_jobs or bool(self._due_s)) and not self._is_closed and self._gateway.accepts_writes
 
     def _run(self) -> None:
+        """Run each job when it is due, one at a time, until the thread is no longer needed."""
         while True:
             with self._lock:
                 self._changed.clear()
@@ -115,11 +118,13 @@ class Jobs:
                 self._rest_compactions(time.monotonic() - began_s)
 
     def _rest_compactions(self, took_s: float) -> None:
+        """Postpone all view compactions in proportion to the last one's duration, keeping their order."""
         until_s = time.monotonic() + min(_COMPACTION_REST * took_s, _WAIT_MAX_S)
         jobs = sorted((job for job in self._due_s if job[1].is_incremental), key=self._due_s.__getitem__)
         self._due_s |= {job: max(self._due_s[job], until_s + 1e-6 * turn) for turn, job in enumerate(jobs)}
 
     def _schedule(self) -> None:
+        """Rebuild the schedule from the committed table options. Known jobs keep their due times."""
         options = committed_options(self._gateway.catalog)
         jobs = [
             (key, one)
@@ -230,6 +235,7 @@ class Jobs:
 
 
 def _period_s(options: TableOptions) -> float:
+    """Return the seconds between runs of a table's job: a TTL check, a refresh or a compaction."""
     if not options.interval_s:
         return _COMPACTION_S
     ttl_period_s = min(_TTL_SHARE * options.interval_s, _WAIT_MAX_S)
@@ -237,4 +243,5 @@ def _period_s(options: TableOptions) -> float:
 
 
 def _refresh(session: PrimarySession, table: Table) -> int:
+    """Run REFRESH MATERIALIZED VIEW in a session, and return the number of rows stored."""
     return session.execute(f"REFRESH MATERIALIZED VIEW {user_table(table)}").rowcount

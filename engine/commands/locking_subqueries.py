@@ -43,7 +43,7 @@ _Edit = tuple[int, int, str]
 
 
 def has_locking_subquery(statement: Statement) -> bool:
-    """Return whether a statement needs `run_locking_subquery`."""
+    """Return whether a query or DML has FOR UPDATE or FOR SHARE in a subquery or WITH clause."""
     text = statement.written
     return ")" in text and statement.kind in _KINDS and locking_subquery(statement.reader) is not None
 
@@ -104,6 +104,7 @@ class _Rows:
 
 
 def _literal(value: object, column: Column) -> str:
+    """Return a locked row's value as an SQL literal. Raises NotSupportedError if that could change it."""
     if isinstance(value, list):
         return f"[{', '.join(_literal(element, column) for element in value)}]"
     day = value.date() if isinstance(value, datetime.datetime) else value
@@ -143,6 +144,7 @@ def _common_before(reader: Reader, opening: int) -> str:
 
 
 def _edits(reader: Reader, opening: int, closing: int, rows: _Rows) -> Iterator[_Edit]:
+    """Yield the text edits that replace a locking subquery with its rows, and add IN lists of their keys."""
     lexemes = reader.lexemes
     if (condition := _as_condition(reader, opening, closing, rows, "*")) is not None:
         yield condition

@@ -132,6 +132,7 @@ def _lock_resource(context: Context, statement: LockResource) -> int | None:
 
 
 def _unlock_resource(context: Context, statement: UnlockResource) -> None:
+    """Run UNLOCK RESOURCE, with the statement's token or else the one that the session remembers."""
     from ..admin.coordination import ResourceLocks
 
     known = context.lock_tokens.pop(statement.name, None)
@@ -154,6 +155,7 @@ def _lock_for_ddl(context: Context, scope: DdlScope) -> None:
 
 
 def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
+    """Run LOCK TABLE: lock each named table on all its shards until the open transaction block ends."""
     from ..gateway.participants.lookup import participant_of  # Imported lazily: it needs the planner.
 
     transactions = context.connections.transactions
@@ -190,6 +192,7 @@ def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[
 
 
 def _cast(argument: Piece, kind: str) -> list[tuple[str, int | None]]:
+    """Return the SQL pieces of `CAST(argument AS kind), `, keeping the argument's position for errors."""
     return [("CAST(", None), (argument.text, argument.offset), (f" AS {kind}), ", None)]
 
 
@@ -218,6 +221,7 @@ def _run_advisory_call(context: Context, call: AdvisoryCall, resource: Resource)
 
 
 def _unlock_all(context: Context) -> None:
+    """Release all session-level advisory locks of the session, as `pg_advisory_unlock_all` does."""
     transactions = context.connections.transactions
     locks = transactions.shared.locks
     for resource in locks.held(transactions.session):
@@ -226,4 +230,5 @@ def _unlock_all(context: Context) -> None:
 
 
 def _answer(call: AdvisoryCall, value: bool | str | None) -> Result:
+    """Return the value of an advisory lock function as a result of one row and one column."""
     return Result((call.result,), "SELECT", rows=[(value,)], rowcount=1)

@@ -35,7 +35,7 @@ from .ddl.table_options import check_is_query
 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose kind is MATERIALIZED. Raises errors.Error."""
+    """Run CREATE, REFRESH, ALTER, DROP or COMMENT for a materialized view. Raises errors.Error."""
     parsed = statement.materialized_view
     if parameters:
         raise NotSupportedError("materialized views may not be defined using bound parameters")
@@ -84,11 +84,13 @@ def _drop_incremental(context: Context, key: Key, sql: str) -> None:
 
 
 def _sort_incremental(context: Context, name: tuple[str, ...], key: SortKey) -> None:
+    """Store the sort key of an incremental view in its `sorted_by` option."""
     target = ".".join(map(quote_identifier, context.gateway.schema_and_name(name)))
     context.run(f"ALTER VIEW {target} {set_clause({'sorted_by': sort_key_text(key)})}").close()
 
 
 def _create(context: Context, parsed: ViewStatement) -> None:
+    """Run CREATE MATERIALIZED VIEW: create a table that records its query, or an incremental view."""
     (name,) = parsed.names
     if parsed.is_conditional and _exists(context, name):
         context.notices.append(Notice(f'relation "{name[-1]}" already exists, skipping', sqlstate="42P07"))
@@ -108,6 +110,7 @@ def _create(context: Context, parsed: ViewStatement) -> None:
 
 
 def _create_incremental(context: Context, parsed: ViewStatement, target: str) -> None:
+    """Create a view, mark it as incremental and build its state. If the build fails, drop the view."""
     gateway, sql = context.gateway, parsed.view_sql
     if (schema := gateway.schema_and_name(parsed.names[0])[0]).lower() != "main":
         # A view searches its own schema first. Qualified names cannot later resolve to other tables.
@@ -137,6 +140,7 @@ def _create_incremental(context: Context, parsed: ViewStatement, target: str) ->
 
 
 def _keep_expired(context: Context, view: Definition) -> None:
+    """Set up the rollup tables in which an incremental view keeps the aggregates of expired rows."""
     # Imported lazily: few views keep expired rows.
     from .incremental_views.rollups import statements_to_keep_expired
 
@@ -195,6 +199,10 @@ def _incremental(context: Context, name: tuple[str, ...]) -> Key | None:
 
 
 def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
+    """Replace a materialized view's rows with its query's, as its owner sees them, and return their number.
+
+    If `has_data` is false, the view is only emptied.
+    """
     options, target = context.gateway.catalog.options[table.key], user_table(table)
     check_owns(context, table.key)
     _check_uses_no_temporary(context, options.query)
@@ -215,12 +223,14 @@ def _refresh(context: Context, table: Table, *, has_data: bool) -> int:
 
 
 def _exists(context: Context, name: tuple[str, ...]) -> bool:
+    """Return whether the catalog has any table or view of this name."""
     gateway = context.gateway
     key = ("VIEW", *(part.lower() for part in gateway.schema_and_name(name)))
     return gateway.find_listed(name) is not None or any(one.key == key for one in gateway.catalog.definitions)
 
 
 def _find(context: Context, name: tuple[str, ...]) -> Table:
+    """Return the table that stores a materialized view. Raises ProgrammingError if the name is not one."""
     table = context.gateway.find_listed(name)
     if not _exists(context, name):
         raise ProgrammingError(f'materialized view "{name[-1]}" does not exist', sqlstate="42P01")
@@ -230,6 +240,7 @@ def _find(context: Context, name: tuple[str, ...]) -> Table:
 
 
 def _check_uses_no_temporary(context: Context, query: str) -> None:
+    """Reject a materialized view's query if it names a temporary table or view of the session."""
     if names := used_names(context, Statement(query), context.temporaries) if context.temporaries else ():
         raise NotSupportedError(
             f'a materialized view cannot use "{names[0]}", which is temporary in this session',

@@ -121,10 +121,12 @@ def on_or_off(value: bool) -> str:
 
 
 def _row(name: str, value: str) -> Result:
+    """Return the result of SHOW: one row with the value, in a text column named after the setting."""
     return Result((Column(name, "VARCHAR"),), "SHOW", rows=[(str(value),)], rowcount=1)
 
 
 def _set_own(context: Context, parsed: Configuration) -> None:
+    """Validate and run SET or RESET of one of duckraft's own settings."""
     if (name := parsed.name) not in SESSION_SETTINGS:
         raise ProgrammingError(
             f'unrecognized configuration parameter "{name}"',
@@ -144,7 +146,7 @@ def _set_own(context: Context, parsed: Configuration) -> None:
 
 
 def set_initial(context: Context, name: str, value: str) -> bool:
-    """Set the value to which RESET returns, unless the setting is DuckDB's. Return whether it was set."""
+    """Assign a setting, and make RESET return to this value. Return False, doing nothing, if it is DuckDB's."""
     if name in SESSION_SETTINGS:
         assign_setting(context, name, value)
     elif is_security_setting(name):
@@ -169,10 +171,12 @@ def assign_setting(context: Context, name: str, value: str) -> None:
 
 
 def _seconds(name: str, value: str) -> float | None:
+    """Convert a timeout setting's text to seconds, or to None if it is zero and thus disabled."""
     return milliseconds(value, name) / 1000 or None
 
 
 def _set_result_cache_size(context: Context, value: str) -> None:
+    """Resize the database's query result cache, creating it on first use."""
     from ..gateway.results.cache import ResultCache  # Imported lazily: most programs leave the cache off.
 
     gateway = context.gateway

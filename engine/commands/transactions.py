@@ -48,7 +48,7 @@ _VERBS = {Savepoint: "SAVEPOINT", Release: "RELEASE", RollbackTo: "ROLLBACK TO"}
 
 
 def transact(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose kind is TRANSACTION. Raises errors.Error."""
+    """Run BEGIN, COMMIT, SAVEPOINT or another transaction control statement. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError("transaction control statements take no parameters", sqlstate="42P02")
     command = statement.control
@@ -87,6 +87,7 @@ def try_begin(context: Context, statement: Statement) -> Result | None:
 
 
 def _begin(context: Context, modes: Modes, *, waits: bool = True) -> Result:
+    """Run BEGIN with the given modes or the session's defaults. It fails inside a transaction block."""
     transactions = context.connections.transactions
     if transactions.explicit is not None:
         raise ProgrammingError(
@@ -194,6 +195,7 @@ def may_end(context: Context, owner: Owner | None) -> bool:
 
 
 def _savepoint(context: Context, statement: Savepoint | Release | RollbackTo) -> Result:
+    """Run SAVEPOINT, RELEASE or ROLLBACK TO in the open transaction block."""
     transactions = context.connections.transactions
     transaction = _open_transaction(context, _VERBS[type(statement)])
     if not transaction.is_open:
@@ -242,6 +244,7 @@ def _set_transaction(context: Context, modes: Modes) -> Result:
 
 
 def _set_session(context: Context, modes: Modes) -> Result:
+    """Set the session's default isolation level and read-only mode for later transactions."""
     if modes.isolation is not None:
         settings.assign_setting(context, "default_transaction_isolation", modes.isolation.value)
     if modes.read_only is not None:
@@ -271,6 +274,7 @@ def _set_constraints(context: Context, names: tuple[str, ...], *, deferred: bool
 
 
 def _open_transaction(context: Context, verb: str) -> Transaction:
+    """Return the open transaction block. Raises ProgrammingError (25P01) if there is none."""
     transaction = context.connections.transactions.explicit
     if transaction is None:
         raise ProgrammingError(
@@ -282,7 +286,10 @@ def _open_transaction(context: Context, verb: str) -> Transaction:
 
 
 def data_version(context: Context) -> Result:
-    """Answer `node_requests.DataVersion`. A prepared transaction may already be committed in another group."""
+    """Return a one-row result with a token that changes with the data, for a coordinator's result cache.
+
+    It is NULL after a failure, and while a transaction is prepared, which may already be committed in another group.
+    """
     gateway = context.gateway
     is_settled = not gateway.transactions.prepared.unresolved and gateway.transactions.failure is None
     version = gateway.versions.token if is_settled else None

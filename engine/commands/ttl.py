@@ -65,6 +65,7 @@ def expire(
 def _batch_condition(
     session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
 ) -> str | None:
+    """Return an SQL condition for the next batch of the oldest expired rows, or None if none has expired."""
     name, column = user_table(table), quote_identifier(options.ttl_column)
     kind = next(one.type for one in table.columns if one.name.lower() == options.ttl_column.lower())
     cutoff = f"now() - CAST({quote_string(options.ttl)} AS INTERVAL)"
@@ -97,12 +98,15 @@ def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:
 
 
 def _merged_sizes(_gateway: Gateway) -> dict[Key, int]:
-    """A database remembers how many rows each rollup table had after its last merge."""
+    """Create a database's record of how many rows each rollup table had after its last merge."""
     return {}
 
 
 def _merge_if_doubled(gateway: Gateway, session: PrimarySession, key: Key, rollup: TableOptions) -> None:
-    """Combine the rows that several batches have added for one group, at an amortized constant cost for each."""
+    """Merge a rollup table to one row per grouping key, if it has doubled in size since its last merge.
+
+    The amortized cost for each row is constant.
+    """
     name, sizes = _name(key), gateway.shared(_merged_sizes)
     ((size,),) = session.execute(f"SELECT count(*) FROM {name}").fetchall()
     if size < 2 * sizes.get(key, 0) + _MIN_UNMERGED_ROWS:
@@ -115,4 +119,5 @@ def _merge_if_doubled(gateway: Gateway, session: PrimarySession, key: Key, rollu
 
 
 def _name(key: Key) -> str:
+    """Return a (schema, table) key as a quoted, qualified SQL name."""
     return ".".join(map(quote_identifier, key))

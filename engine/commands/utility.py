@@ -46,6 +46,7 @@ def gateway_statement(context: Context, statement: Statement, parameters: Parame
 
 
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement unchanged on the gateway connection, and return its rows, COPY count or only its tag."""
     connection = duck.execute(context.connections.gateway, statement.text, parameters)
     columns = columns_of(connection)
     tag = statement.verb
@@ -113,6 +114,7 @@ def checkpoint(context: Context, statement: Statement, parameters: Parameters) -
 def _maintain_table(
     context: Context, statement: Statement, parsed: Maintenance, parameters: Parameters
 ) -> Result:
+    """Run VACUUM, ANALYZE or OPTIMIZE on one table's shards. VACUUM and OPTIMIZE compact it."""
     if (table := context.gateway.find_table(parsed.table)) is None:
         if parsed.verb != "OPTIMIZE":
             return gateway_statement(context, statement, parameters)
@@ -132,6 +134,7 @@ def _maintain_table(
 
 
 def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = "VACUUM") -> None:
+    """Compact tables for VACUUM or OPTIMIZE, and warn the client of any rows that had to be skipped."""
     if context.connections.transactions.has_looked:
         reasons = ["The session's own transaction has already read or written."]
     else:

@@ -95,6 +95,7 @@ def _maintain_groups(context: Context, verb: str) -> None:
 
 
 def _read(context: Context, statement: Statement, parameters: Parameters, run_here: RunHere) -> Result | None:
+    """Run a query or other non-writing statement on distributed tables; return None if it uses none."""
     found = distributed_tables_of(context, statement)
     if not found:
         return None
@@ -135,6 +136,10 @@ def _read(context: Context, statement: Statement, parameters: Parameters, run_he
 def _write(
     context: Context, statement: Statement, parameters: Parameters, footprint: Footprint, run_here: RunHere
 ) -> Result:
+    """Coordinate DML or a locking statement, and commit in the groups if no transaction was open.
+
+    It first waits for pending schema changes, and raises MovedError if the catalog has changed.
+    """
     transactions, sessions = context.connections.transactions, sessions_of(context)
     transactions.check_usable()
     admit(context, statement)
@@ -194,6 +199,7 @@ def _needs_block(context: Context, statement: Statement, footprint: Footprint) -
 
 
 def _run_in_block(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run an autocommit statement inside a transaction block of its own, which spans the groups."""
     is_serializable = context.default_isolation is Isolation.SERIALIZABLE
     with own_transaction(context, Isolation.SERIALIZABLE if is_serializable else Isolation.READ_COMMITTED):
         sessions_of(context).adopted = context.connections.transactions.current

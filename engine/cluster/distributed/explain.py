@@ -79,6 +79,7 @@ def _explain_query(
     parameters: Parameters,
     parts: ExplainParts,
 ) -> Result:
+    """Return a distributed query's plan as an EXPLAIN result. With ANALYZE, run and measure it first."""
     body = with_pivot_values(context, with_rowids(context, body))
     check_binds(context, body, parts.body_start, parameters)
     start = time.perf_counter()
@@ -112,7 +113,7 @@ def _explain_query(
 def _analyze(
     context: Context, sessions: GroupSessions, found: GroupPlan, body: str, parameters: Parameters
 ) -> tuple[int, list[Values]]:
-    """Run a query and discard its rows. Returns their number, and its `scan_values`."""
+    """Run a query, discard its rows, and return the row count and the statistics of its table scans."""
     plan = found.plan
     # A group's own EXPLAIN ANALYZE reads the latest commit, which is not what every transaction sees.
     if plan.tier is Tier.ROUTE and not enlist_if_needed(context, sessions, ()):
@@ -138,6 +139,7 @@ def _explain_route(
     start: int,
     parameters: Parameters,
 ) -> Result:
+    """Return the result of EXPLAIN ROUTE: for each table of a query, the groups that would be read."""
     body = with_pivot_values(context, inner.text)
     check_binds(context, body, start, parameters)
     routes = plan_distributed(context, sessions, tables, body, parameters).plan.routes

@@ -70,5 +70,6 @@ def footprint_of(context: Context, statement: Statement) -> Footprint | None:
 
 
 def _tables(context: Context, names: Sequence[tuple[str, ...]]) -> list[Table]:
+    """Resolve names to catalog tables, skipping unknown names and those that temporary objects shadow."""
     visible = (name for name in names if name[1:] or folded(name[0]) not in context.temporaries)
     return [table for name in visible if (table := context.gateway.find_listed(name)) is not None]

@@ -41,7 +41,10 @@ Routed = Callable[[list[Any]], Task[Result | None]]
 def routed_plan(
     context: Context, catalog: Catalog, statement: Statement, columns: Sequence[Column]
 ) -> Routed | None:
-    """Return a function that reruns a statement with other parameters, if it qualifies. Raises errors.Error."""
+    """Return a fast path that sends a statement by key straight to its group, given new parameters.
+
+    Return None if the statement does not qualify. Raises errors.Error.
+    """
     gateway, sql = context.gateway, statement.text
     if context.client.node or is_scan(context, statement) or gateway.sequences.may_draw(sql):
         return None
@@ -87,6 +90,7 @@ def _read(
     columns: tuple[Column, ...],
     parameters: list[Any],
 ) -> Task[Result | None]:
+    """Run a cached query in the one group that has its keys. Return None if it needs the general path."""
     sessions = sessions_of(context)
     if context.reads.consistency is not Consistency.STRONG or not _is_plain(context, sessions):
         return None
@@ -118,6 +122,7 @@ def _write(
     literals: Sequence[str],
     parameters: list[Any],
 ) -> Task[Result | None]:
+    """Run a cached write in the one group that has its keys. Return None if it needs the general path."""
     sessions, own, table = sessions_of(context), context.connections.transactions, shape.table
     transaction = own.current
     is_read_only = own.default_read_only if transaction is None else transaction.read_only
@@ -147,6 +152,7 @@ def _write(
 
 
 def _send(sessions: GroupSessions, group: str, request: Execute, begin: Begin | None) -> Task[Result]:
+    """Run a write in a group, after `begin` if given, and record the group as a writer if rows changed."""
     result = yield from sessions.submit(group, request, begin=begin)
     if result.rowcount:
         sessions.note_write(group)

@@ -58,7 +58,10 @@ def release_snapshot_for(context: Context, statement: Statement) -> None:
 
 
 def can_coordinate(context: Context, statement: Statement, footprint: Footprint) -> bool:
-    """Return whether this node can coordinate a write."""
+    """Return whether this node can coordinate a write.
+
+    A replica cannot if the write locks local tables, runs as several statements or needs a sequence.
+    """
     if footprint.is_known or is_primary(context):
         return True
     if statement.kind is StatementKind.EXPLAIN_ROUTE or (
@@ -85,8 +88,10 @@ def _draws(context: Context, statement: Statement) -> bool:
 
 
 def needs_handover(context: Context, statement: Statement) -> bool:
-    """Return whether a statement that is not `is_coordinated_here` will use groups on the primary. Raises
-    errors.Error."""
+    """Return whether a statement that this replica forwards will use groups on the primary.
+
+    The primary must then take over the open transaction. Raises errors.Error.
+    """
     if is_primary(context) or context.client.node or _is_at_primary(context):
         return False
     if (footprint := footprint_of(context, statement)) is not None:

@@ -24,6 +24,7 @@ def collations_of(context: Context, query: str, parameters: Parameters) -> dict[
 
 
 def _may_have_any(context: Context, query: str) -> bool:
+    """Return whether a query's columns may have collations, judging only by the names in its text."""
     catalog = context.gateway.catalog
     says = name_matcher(query, catalog)
     return (

@@ -1,7 +1,7 @@
 """This module ships rows that only this node has to the primary, for a forwarded statement.
 
-Client-supplied rows (HANDED_IN) are supplied to the primary in the same way. Temporary tables are copied under the same
-names, so that the SQL keeps its meaning, and dropped afterwards. Rows are sent as Arrow, or as text if Arrow would
+Client-supplied rows (`INPUT_ROWS`) are supplied to the primary in the same way. Temporary tables are copied under the
+same names, so that the SQL keeps its meaning, and dropped afterwards. Rows are sent as Arrow, or as text if Arrow would
 change a type or the primary runs an earlier version.
 
 Every value that DuckDB can round-trip through text is preserved. Memory is bounded.
@@ -57,7 +57,7 @@ def sources_of(context: Context, sql: str) -> list[Source]:
         return []
     own = context.temporaries | {INPUT_ROWS}
     found = own.intersection(folded(lexeme.identifier) for lexeme in significant(sql))
-    # HANDED_IN goes last, because the rows of temporary tables pass through that name.
+    # `INPUT_ROWS` goes last, because the rows of temporary tables pass through that name.
     names = sorted(found, key=lambda name: (name == INPUT_ROWS, name))
     return [_source(context, name) for name in names]
 
@@ -79,6 +79,7 @@ def shipped_to_primary(context: Context, cluster: Cluster, sources: list[Source]
 
 
 def _source(context: Context, name: str) -> Source:
+    """Return the `Source` that reads a temporary table or the input rows. A temporary view is rejected."""
     table = quote_identifier(name)
     if name == INPUT_ROWS:
         return Source(name, f"FROM {table}")
@@ -97,6 +98,7 @@ def _source(context: Context, name: str) -> Source:
 
 
 def _carry(context: Context, cluster: Cluster, execute: Execute, source: Source) -> None:
+    """Send a source's rows to the primary, as input rows or into a temporary table of the same name."""
     at_primary, connection = context.at_primary, context.connections.gateway
     table = quote_identifier(source.name)
     described = duck.rows(connection, f"DESCRIBE {source.query}", source.parameters)
@@ -159,6 +161,7 @@ def _pieces(batch: pa.RecordBatch) -> Iterator[pa.RecordBatch]:
 
 
 def _drop(execute: Execute, left: set[str]) -> None:
+    """Drop the shipped temporary tables on the primary, removing each name from `left`."""
     for name in sorted(left):
         execute(f"DROP TABLE IF EXISTS temp.{quote_identifier(name)}").close()
         left.discard(name)

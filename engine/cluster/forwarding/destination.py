@@ -148,6 +148,7 @@ def _is_about_nodes(context: Context, sql: str) -> bool:
 
 
 def _of_explain(context: Context, statement: Statement) -> Destination:
+    """Return where EXPLAIN runs: PRIMARY if it analyzes a statement that runs there, or else READ."""
     inner = destination_of(context, statement.explained) if statement.explain.analyze else Destination.READ
     return Destination.PRIMARY if inner is Destination.PRIMARY else Destination.READ
 

@@ -35,7 +35,7 @@ _OF_THIS_NODE = re.compile(r"read_|parquet_|glob$|sniff_|duckdb_|pragma_")
 
 @dataclass(frozen=True, slots=True)
 class SplitStatement:
-    """This is a statement split into a `query` and a `rest` that reads the query's rows as HANDED_IN."""
+    """This is a statement split into a `query` and a `rest` that reads the query's rows as `INPUT_ROWS`."""
 
     query: str
     query_parameters: Parameters
@@ -44,7 +44,10 @@ class SplitStatement:
 
 
 def split_off_query(context: Context, statement: Statement, parameters: Parameters) -> SplitStatement | None:
-    """Split a statement that consumes the rows of a query, or return None for any other. Raises errors.Error."""
+    """Split INSERT … SELECT, CREATE TABLE AS or COPY FROM into a query and a statement that stores its rows.
+
+    Return None for any other statement. Raises errors.Error.
+    """
     match statement.kind:
         case StatementKind.INSERT:
             found = _insert(statement.numbered)
@@ -106,6 +109,7 @@ def reads_only_shared(context: Context, query: str) -> bool:
 
 
 def _is_shared(context: Context, name: Name) -> bool:
+    """Return whether a name is a table or view of the replicated catalog, not temporary or attached."""
     gateway = context.gateway
     if (len(name) == 1 and name[0].lower() in context.temporaries) or gateway.is_elsewhere(name):
         return False
@@ -114,6 +118,7 @@ def _is_shared(context: Context, name: Name) -> bool:
 
 
 def _insert(statement: Statement) -> tuple[str, str] | None:
+    """Split an INSERT into its query and an INSERT of the input rows, or return None for a VALUES list."""
     parts = statement.insert
     if parts is None or parts.is_values:
         return None
@@ -125,6 +130,7 @@ def _insert(statement: Statement) -> tuple[str, str] | None:
 
 
 def _create_table(statement: Statement) -> tuple[str, str] | None:
+    """Split CREATE TABLE AS into its query and DDL over the input rows, or return None if it loads no rows."""
     text = statement.text
     parts = statement.create_table
     if parts.query is None or not parts.with_data:

@@ -140,6 +140,7 @@ def begin_at_primary(context: Context, cluster: Cluster, transaction: Transactio
 
 
 def _find_primary(context: Context, cluster: Cluster) -> None:
+    """Open the session on the primary unless this node is the primary. It fails if there is none."""
     if not cluster.is_primary:
         context.at_primary.open(context, cluster)
 
@@ -147,6 +148,10 @@ def _find_primary(context: Context, cluster: Cluster) -> None:
 def _attempt(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
+    """Try once to run a statement according to this node's role: as reader, primary or replica.
+
+    The lack of a primary becomes a transaction failure if the open transaction has written or is no longer active.
+    """
     own = context.connections.transactions
     transaction = own.explicit
     try:
@@ -187,6 +192,10 @@ def _read_for_other(
 def _run_on_primary(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
+    """Run a statement locally on the primary, checking that reads and locks are still valid here.
+
+    An autocommit statement that a failover has aborted raises the error that has it retried on the new primary.
+    """
     is_autocommit = context.connections.transactions.explicit is None
     if context.at_primary.has_lost_locks and statement.kind is not StatementKind.TRANSACTION:
         context.at_primary.check()
@@ -242,6 +251,7 @@ def _check_read_locks(context: Context, cluster: Cluster, statement: Statement) 
 def _run_on_replica(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
+    """Run a replica's statement: forward writes and their transactions, and read locally once caught up."""
     if statement.kind is StatementKind.TRANSACTION:
         return _transact(context, cluster, statement, parameters, run_here)
     own = context.connections.transactions
@@ -319,7 +329,7 @@ def _feed(context: Context, cluster: Cluster, statement: Statement, parameters: 
 
 
 def _reads_only_here(context: Context, cluster: Cluster, query: str) -> bool:
-    """Check `reads_only_here`, waiting for recent DDL only if that could change the answer.
+    """Return whether a query reads only node-local data, waiting for recent DDL only if it seems to.
 
     A query that the primary can read itself is therefore forwarded even if a full disk keeps this replica from catching
     up.
@@ -514,6 +524,7 @@ def _check_draws_nothing(context: Context, statement: Statement) -> None:
 
 
 def _cannot_read(statement: Statement) -> NotSupportedError:
+    """Return the error for a statement that must read tables here while its transaction is on the primary."""
     return NotSupportedError(
         f"{statement.kind.value.upper()} cannot read tables on this node because the transaction runs on the "
         "primary",

@@ -53,10 +53,12 @@ def reachable(listened: Iterable[str], host: str, *, is_same_host: bool) -> str 
 
 
 def _host(address: str) -> str:
+    """Return the host of a `HOST:PORT` address."""
     return address.rpartition(":")[0]
 
 
 def _parsed(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    """Parse a host as an IP address, or return None if it is a name."""
     try:
         return ipaddress.ip_address(host.strip("[]"))
     except ValueError:
@@ -64,10 +66,12 @@ def _parsed(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def _is_anywhere(host: str) -> bool:
+    """Return whether a listen host means all interfaces: empty, 0.0.0.0 or ::."""
     parsed = _parsed(host)
     return not host if parsed is None else parsed.is_unspecified
 
 
 def _is_loopback(host: str) -> bool:
+    """Return whether a host is `localhost` or a loopback IP address."""
     parsed = _parsed(host)
     return host == "localhost" if parsed is None else parsed.is_loopback

@@ -152,6 +152,7 @@ def _sees_more(context: Context, sql: str) -> str | None:
 def _attempt(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
+    """Try once to partition a query by shard. Return its schema and partitions, or the reason why not."""
     if secure(context, statement, parameters) is not None:
         return "row-level security applies to it"
     catalog, viewed = context.gateway.catalog, with_all_views(context, statement)
@@ -222,5 +223,6 @@ def _as_one(context: Context, stack: ExitStack, statement: Statement, parameters
 
 
 def _run(context: Context, sql: str, parameters: Parameters) -> Result:
+    """Run a query in the session with its result in Arrow format."""
     context.wants_arrow = always
     return context.run(sql, parameters)

@@ -80,6 +80,7 @@ def read(context: Context, ticket: Ticket) -> Result:
 
 
 def _read_in_group(context: Context, ticket: Ticket) -> Result:
+    """Stream a partition's rows from the node of a replication group that holds its snapshot."""
     there = replace(ticket, name=registry.users_name(context, ticket.name), group="", node="")
     with ExitStack() as stack:
         sessions = stack.enter_context(closing(sessions_of(context).lend())).at(ticket.node)

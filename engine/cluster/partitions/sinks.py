@@ -53,7 +53,7 @@ _WRITTEN = (Column("receipt", "VARCHAR"), Column("rows", "BIGINT"))
 
 @dataclass(frozen=True, slots=True)
 class _Sink:
-    """This is an open sink. The statement `insert` reads its rows as HANDED_IN."""
+    """This is an open sink. The statement `insert` reads its rows as `INPUT_ROWS`."""
 
     insert: str
     files: RowFiles

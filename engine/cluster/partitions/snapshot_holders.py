@@ -70,6 +70,7 @@ class SnapshotHolders:
             del self.nodes[node]
 
     def _tried(self, ends_s: float, node: str) -> Error | None:
+        """Have one node take snapshots, retrying until `ends_s` while it lags. Return its error, or None."""
         while True:
             began_s = time.monotonic()
             try:
@@ -134,6 +135,7 @@ def snapshot_groups(
 
 
 def _snapshot_together(context: Context, keepers: dict[str, SnapshotHolders]) -> None:
+    """Let the nodes of all groups catch up, and then take their snapshots at one consistent point."""
     for one in keepers.values():
         one.look(_BEHIND_S)  # Before commits are paused, let nodes catch up and drop those that cannot.
     snapshot_consistently(sessions_of(context), {group: one.look for group, one in keepers.items()})
@@ -167,6 +169,7 @@ def _open_peer_sessions(
 def _keep_there(
     session: PrimarySession, places: Collection[int], query: tuple[str, Parameters], version: int, name: str
 ) -> None:
+    """Ask another node to take snapshots of these shards for a query, and to hold them under `name`."""
     _ask(session, statement_of(Verb.KEEP, name, query[0], version, *places), query[1])
 
 
@@ -190,5 +193,6 @@ def _ask(session: PrimarySession, sql: str, parameters: Parameters = None) -> No
 def _keep_in_group(
     context: Context, sessions: GroupSessions, group: str, query: tuple[str, Parameters], name: str
 ) -> None:
+    """Ask a group's node to take a snapshot for a query, and to hold it under the user's private `name`."""
     text = statement_of(Verb.KEEP, registry.users_name(context, name), query[0])
     sessions.execute(group, text, query[1]).close()

@@ -107,6 +107,7 @@ class Snapshots:
                 connection.close()
 
     def _borrow(self, place: int) -> duck.Connection:
+        """Take a free connection with a shard's snapshot. Raises OperationalError if none is available."""
         with self._lock:
             copies = self._free.get(place)
             if copies is None:
@@ -128,6 +129,7 @@ class Snapshots:
         )
 
     def _give_back(self, connection: duck.Connection) -> None:
+        """Return a connection to the pool, or close it if its snapshot is lost or the pool is closed."""
         try:
             duck.clean_up(connection, "SELECT 1")
         except Error:

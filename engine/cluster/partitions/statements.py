@@ -50,6 +50,7 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
 def _keep(
     context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
 ) -> None:
+    """Take and publish snapshots for another node, replacing its earlier ones. Clients are refused."""
     if not context.client.node:  # Only the requesting node checks the privileges and the query.
         raise ProgrammingError(
             "only another node can request that snapshots be retained",

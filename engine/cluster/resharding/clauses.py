@@ -183,6 +183,7 @@ def _colocation_target(gateway: Gateway, clause: ShardClause) -> Table:
 
 
 def _check_groups(clause: ShardClause, groups: Sequence[str]) -> None:
+    """Raise ProgrammingError if a group is named twice, or SHARDS is less than the number of groups."""
     if len(set(groups)) < len(groups):
         raise ProgrammingError(
             "replication group specified more than once", sqlstate="42701", position=clause.position
@@ -192,6 +193,7 @@ def _check_groups(clause: ShardClause, groups: Sequence[str]) -> None:
 
 
 def _too_few(what: str, groups: Sequence[str], clause: ShardClause) -> ProgrammingError:
+    """Return the error for a layout that has fewer shards than replication groups."""
     return ProgrammingError(
         f"{what} too few for {len(groups)} replication groups: each group needs at least one shard",
         sqlstate="42P17",

@@ -26,7 +26,10 @@ _DIFFERING = """
 
 
 def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
-    """Return the row count of each differing bucket (`steps.Compare`). `scope` is serialized. Raises errors.Error."""
+    """Compare tables with their shadows by digests, and return the row count of each bucket that differs.
+
+    This performs `steps.Compare`; `scope` is serialized. Raises errors.Error.
+    """
 
     def digests(asked: Sequence[str], *, of_shadows: bool) -> list[bytes]:
         return [stream for site in asked for stream in sites.ask(site, "digests", scope, bits, of_shadows)]
@@ -40,6 +43,7 @@ def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> di
 
 
 def _buckets(gateway: Gateway, there: Sequence[bytes], arrived: Sequence[bytes]) -> dict[int, int]:
+    """Compare the digests of sources and shadows, and map each differing bucket to its larger row count."""
     import pyarrow as pa
 
     batches = [

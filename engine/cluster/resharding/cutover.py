@@ -96,6 +96,7 @@ def finish(sites: Sites, task: Task) -> None:
 
 
 def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
+    """Finish a switch in the metadata group: open its swapped tables, and move the task to its next stage."""
     gateway = sites.context.gateway
     sites.ask(HOME, "swap", task.switch, _trims(task, layout, HOME))
     if layout.groups and (not task.target.groups or task.wanted.is_bare):
@@ -105,8 +106,7 @@ def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
 
 
 def _learn_definitions(sites: Sites, task: Task) -> None:
-    """Copy the groups' own DDL text into the catalog, where it serves to detect whether a group has applied a
-    change."""
+    """Copy the groups' own DDL text into the catalog, to detect later whether a group has applied a change."""
     gateway = sites.context.gateway
     for name in task.names:
         one = gateway.catalog.grouped.get(name)
@@ -155,6 +155,7 @@ def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> 
 
 
 def _concluded(task: Task) -> Task:
+    """Return a task as it is after its switch: in the reversible or the cleaning stage, with any outcome."""
     if task.is_detour:
         return replace(task, stage=Stage.CLEANING)
     if task.is_reversing:

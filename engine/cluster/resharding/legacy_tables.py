@@ -53,6 +53,7 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
 
 
 def _is_legacy(sites: Sites, name: TableKey) -> bool:
+    """Return whether any site stores a table with DuckDB's own keys or indexes, so that it needs REWRITE."""
     layout = layouts.layout_of(sites.context.gateway.catalog, [name])
     return any(sites.ask(site, "legacy", [name]) for site in layouts.sites_of(layout))
 
@@ -73,6 +74,7 @@ def _can_rewrite(sites: Sites, name: TableKey, linked: set[TableKey], *, is_requ
 
 
 def _check_unlinked(name: TableKey, linked: set[TableKey]) -> None:
+    """Refuse to rewrite a table from or to which DuckDB enforces a foreign key."""
     if name in linked:
         raise NotSupportedError(
             f'cannot rewrite table "{name[1]}" because DuckDB enforces a foreign key from or to it',
@@ -93,6 +95,7 @@ def rewrite_reference(sites: Sites, layout: Layout) -> None:
 
 
 def _rewrite_in_place(context: Context, table: Table) -> None:
+    """Recreate a local table in its own files without DuckDB's keys and indexes, and update the catalog."""
     gateway = context.gateway
     with gateway.internal_connection() as connection:
         # The stored text calls sequences as the shards need it.

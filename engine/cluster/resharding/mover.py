@@ -139,6 +139,7 @@ class Mover:
         return replace(scope, keys=keys.in_shards(table, scope.keys, parts))
 
     def _ask(self, wanted: steps.Ask) -> object:
+        """Perform one step of the resharding protocol, usually by a request to a site, and return its answer."""
         ask = self._sites.ask
         if self._fence is None and not isinstance(wanted, steps.Claim | steps.Unfence):
             self._rest(0.0)
@@ -176,6 +177,7 @@ class Mover:
         return None
 
     def _try_fence(self, site: str) -> bool:
+        """Try to block writes at a site and return whether that worked. Failures lengthen later waits."""
         timeout_s = min(FENCE_S * 2 ** min(self._rounds // _PATIENT_ROUNDS, 30), _FENCE_MAX_S)
         blocker = self._fence_home(timeout_s) if site == HOME else self._sites.ask(site, "fence", timeout_s)
         if blocker:
@@ -219,13 +221,16 @@ class Mover:
         return ""
 
     def _release_fence(self) -> None:
+        """Release the locks that block writes in the metadata group, if this mover holds them."""
         fence, self._fence = self._fence, None
         if fence is not None:
             fence.close()
 
     def _back_off(self) -> None:
+        """Sleep before the next round, longer with each failed fence, up to five seconds."""
         self._rest(min(0.2 * (1 + self._rounds), 5.0))
 
 
 def _plain(scope: steps.Scope) -> tuple[Any, ...]:
+    """Return a scope of rows as a serializable tuple of (family, keys, bits, hashes)."""
     return scope.family, scope.keys, scope.bits, scope.hashes

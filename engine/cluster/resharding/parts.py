@@ -171,6 +171,7 @@ def balance_by_rows(before: Sequence[str], groups: Sequence[str], rows: Sequence
 
 
 def _lacks(layout: Layout, what: str, kind: str) -> ProgrammingError:
+    """Return the error for editing range bounds or directory entries of a table with another strategy."""
     table = layout.tables[0]
     return ProgrammingError(
         f'table "{table.name}" has no {what} because it is sharded by {table.strategy.kind}',
@@ -180,4 +181,5 @@ def _lacks(layout: Layout, what: str, kind: str) -> ProgrammingError:
 
 
 def _listed(values: Sequence[Value]) -> str:
+    """Format values as a parenthesized list of SQL literals."""
     return f"({', '.join(map(sql_literal, values))})"

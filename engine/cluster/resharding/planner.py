@@ -127,7 +127,7 @@ class Plan:
         return HashStrategy(strategy.key, count) if strategy.key else SpreadStrategy(count)
 
     def route(self, site: str) -> Route:
-        """Return the routing information that a site needs."""
+        """Return a site's `Route`: the SQL that finds each row's destination, and the shards that are retained."""
         families, kept = self.families, self.kept
         legs = tuple(
             self._leg(number, is_linked=(number,) not in families) for number in range(len(self.blueprints))
@@ -151,6 +151,7 @@ class Plan:
         )
 
     def _leg(self, number: int, *, is_linked: bool) -> Leg:
+        """Return one table's part of a route: its stored and identifying columns, and SQL for a row's new shard."""
         table, blueprint = self.source.tables[number], self.blueprints[number]
         stored = tuple(column.name for column in table.columns if column.name not in blueprint.generated)
         has_more = len(blueprint.unique_keys) > 1 or any(
@@ -241,7 +242,7 @@ def _successors(source: Layout, target: Layout, counts: Counts) -> dict[int, int
 
 
 def _kept(plan: Plan, counts: Counts, successors: Mapping[int, int]) -> tuple[RetainedShard, ...]:
-    """Return the places that can be retained within the `TRIM_S` budget."""
+    """Return the shards or groups that need no rewrite: they gain no rows, and lose few enough for `TRIM_S`."""
     source, target = plan.source, plan.target
     kind = layouts.strategy_of(target).kind
     if not layouts.has_same_key(source, target) or kind == "spread" or (kind == "hash" and not source.groups):

@@ -54,7 +54,7 @@ def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bo
 
 
 def prepare(sites: Sites, task: Task) -> None:
-    """Take a task from PLANNING to COPYING. Raises errors.Error."""
+    """Plan a task, create its empty shadow tables at all sites, and set it to COPYING. Raises errors.Error."""
     gateway = sites.context.gateway
     drop(sites, task)
     plan, is_detour = planned(sites, task.wanted, task.reversible_s)
@@ -81,7 +81,7 @@ def prepare(sites: Sites, task: Task) -> None:
 
 
 def drop(sites: Sites, task: Task) -> None:
-    """Drop a task's state at all sites. Raises errors.Error, but only after trying every site."""
+    """Drop a task's shadows and fences at all sites. Raises errors.Error, but only after trying every site."""
     gateway = sites.context.gateway
     if not task.groups and gateway.catalog.resharding.shadow(task.number) is None:
         return
@@ -98,6 +98,7 @@ def drop(sites: Sites, task: Task) -> None:
 
 
 def _make(sites: Sites, site: str, plan: Plan) -> None:
+    """Register a task at one site, and create its shadow tables there unless the site receives no rows."""
     gateway, target = sites.context.gateway, plan.target
     tables: list[Table] = []
     blueprints, kept = plan.shadows, {one.new: one.old for one in plan.kept}
@@ -125,6 +126,7 @@ def _make(sites: Sites, site: str, plan: Plan) -> None:
 
 
 def _group_shadow(plan: Plan, number: int) -> Table:
+    """Return the catalog entry of a table's shadow in a target group, with that group's own sharding."""
     table = plan.shadows[number].table
     if not plan.source.groups:  # The keys that span shards stay in the metadata group's catalog.
         is_kept = any(key.kind is KeyKind.PRIMARY for key in table.unique_keys)
@@ -135,6 +137,7 @@ def _group_shadow(plan: Plan, number: int) -> Table:
 
 
 def _local_shadow(plan: Plan, number: int) -> Table:
+    """Return the catalog entry of a table's shadow on local shards, with the new strategy and files."""
     wanted, there = plan.target.tables[number], plan.shadows[number].table
     return replace(
         without_local_keys(plan.source.tables[number]),
@@ -158,6 +161,7 @@ def _colocate_with_match(catalog: Catalog, wanted: Layout) -> Layout:
 
 
 def _placed(layout: Layout, files: tuple[int, ...]) -> Layout:
+    """Return a layout with all its tables assigned to these shard files."""
     return replace(layout, tables=tuple(replace(table, placements=files) for table in layout.tables))
 
 

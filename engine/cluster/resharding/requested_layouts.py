@@ -101,6 +101,11 @@ def usable_groups(gateway: Gateway) -> list[str]:
 
 
 def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
+    """Return a layout that spreads distributed tables evenly over `groups`.
+
+    Hash parts are balanced by count, and ranges and entries by rows. If a group would stay empty, the largest range is
+    split.
+    """
     strategy = layouts.strategy_of(current)
     if strategy.kind in ("reference", "spread"):
         if set(groups) == set(current.groups):
@@ -128,10 +133,12 @@ def _evened(sites: Sites, current: Layout, groups: Sequence[str]) -> Layout:
 
 
 def _unpinned(layout: Layout) -> Layout:
+    """Return a layout whose tables are not pinned to their location, so that REBALANCE may move them."""
     return replace(layout, tables=tuple(replace(table, is_pinned=False) for table in layout.tables))
 
 
 def _split(sites: Sites, current: Layout, request: Request) -> Layout:
+    """Return the layout after SPLIT SHARD: a range, directory values or a group's hash parts are divided."""
     strategy, name = layouts.strategy_of(current), current.tables[0].name
     number = _shard(current, request.numbers[0])
     mine, group = _parts_of(current, number), _group_for_half(sites, current, number, request.clause)
@@ -162,6 +169,7 @@ def _split(sites: Sites, current: Layout, request: Request) -> Layout:
 
 
 def _merged(current: Layout, kept: int, gone: int) -> Layout:
+    """Return the layout after MERGE SHARDS has merged the shard `gone` into `kept`."""
     strategy, name = layouts.strategy_of(current), current.tables[0].name
     if kept == gone:
         raise ProgrammingError(f"shard {kept} specified more than once", sqlstate="22023")
@@ -182,6 +190,7 @@ def _merged(current: Layout, kept: int, gone: int) -> Layout:
 
 
 def _with_parts_in(current: Layout, moved: Sequence[int], group: str) -> Layout:
+    """Return the layout with these parts moved to `group`. A reference table lists each group only once."""
     wanted = parts.in_group(current, moved, group)
     if current.tables[0].is_reference:
         return replace(wanted, groups=layouts.groups_in(wanted))
@@ -189,6 +198,7 @@ def _with_parts_in(current: Layout, moved: Sequence[int], group: str) -> Layout:
 
 
 def _with_values(sites: Sites, current: Layout, request: Request) -> Layout:
+    """Return the layout with the request's directory values moved to a shard, which may be a new local one."""
     directory, (number,) = parts.directory_of(current), request.numbers
     values = _values(sites, current, request.values)
     if not current.groups and number == directory.shard_count:
@@ -209,12 +219,14 @@ def _shard(layout: Layout, number: int) -> int:
 
 
 def _parts_of(layout: Layout, shard: int) -> list[int]:
+    """Return the strategy's parts that make up a shard: all those of its group, or the local shard itself."""
     if not layout.groups:
         return [shard]
     return [part for part, group in enumerate(layout.groups) if group == _group_of(layout, shard)]
 
 
 def _group_of(layout: Layout, shard: int) -> str:
+    """Return the group that a shard number stands for, or "" if the layout is local."""
     return layouts.groups_in(layout)[shard] if layout.groups else ""
 
 
@@ -254,6 +266,7 @@ def _group_for_half(sites: Sites, current: Layout, shard: int, clause: ShardClau
 
 
 def _bound(sites: Sites, layout: Layout, expressions: Sequence[str]) -> list[Value]:
+    """Evaluate a range bound's SQL expressions as the key's types. There must be one for each key column."""
     key = parts.ranges_of(layout).key
     if len(expressions) != len(key):
         raise ProgrammingError(
@@ -264,10 +277,12 @@ def _bound(sites: Sites, layout: Layout, expressions: Sequence[str]) -> list[Val
 
 
 def _values(sites: Sites, layout: Layout, expressions: Sequence[str]) -> list[Value]:
+    """Evaluate SQL expressions as values of the type of a directory's shard key."""
     return [_value(sites, text, parts.directory_of(layout).key[0].type) for text in expressions]
 
 
 def _value(sites: Sites, expression: str, kind: str) -> Value:
+    """Evaluate an SQL expression in DuckDB, cast to the type `kind`, and return its value."""
     with at_position(None):
         return duck.rows(sites.context.connections.gateway, f"SELECT CAST(({expression}) AS {kind})")[0][0]
 
@@ -286,6 +301,7 @@ def _median(sites: Sites, layout: Layout, among: Sequence[int]) -> Sequence[Valu
 
 
 def _cannot_split(table: str, shard: int, why: str, hint: str) -> ProgrammingError:
+    """Return the error that says why SPLIT SHARD is impossible for a shard."""
     return ProgrammingError(
         f'cannot split shard {shard} of table "{table}": {why}', sqlstate="22023", hint=hint
     )

@@ -68,6 +68,7 @@ class Runners:
 
 
 class _Runner:
+    """A `_Runner` takes one resharding task through its stages, in its own thread and session."""
     def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
         if gateway.open_session is None:
             raise InternalError("cannot open a session for a resharding task")
@@ -87,6 +88,7 @@ class _Runner:
         self._session.cancel()
 
     def run(self) -> None:
+        """Advance the task, retrying after errors, until it ends or the database closes or stops taking writes."""
         with self._session:
             while (task := self._task()) is not None:
                 try:
@@ -117,6 +119,7 @@ class _Runner:
         return task if is_ours and task is not None and task.stage is not Stage.ENDED else None
 
     def _advance(self, task: Task) -> None:
+        """Do the work of the task's current stage, or wait briefly if it is queued or paused."""
         match task.stage:
             case Stage.PLANNING if task.is_paused or self._has_to_queue(task):
                 self._closing.wait(_POLL_S)
@@ -133,6 +136,7 @@ class _Runner:
                 self._attempt(task)
 
     def _has_to_queue(self, task: Task) -> bool:
+        """Return whether a task must wait for an older one that is still copying or shares one of its tables."""
         return any(
             other.number < task.number
             and (
@@ -213,11 +217,13 @@ class _Runner:
 
 
 def _has_expired(task: Task) -> bool:
+    """Return whether a switched task's time for reversal has passed without a request to reverse it."""
     is_waiting = task.stage is Stage.REVERSIBLE and not task.is_reversing
     return is_waiting and time.time() > task.switched_at + task.reversible_s
 
 
 def _expired(task: Task) -> Task:
+    """Return an expired task moved to the cleaning stage, or unchanged if it is being reversed after all."""
     return task if task.is_reversing else replace(task, stage=Stage.CLEANING)
 
 

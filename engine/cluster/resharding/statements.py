@@ -143,6 +143,7 @@ def _rebalanced(sites: Sites, name: TableKey | None) -> list[Layout]:
 
 
 def _has_layout(gateway: Gateway, wanted: Layout) -> bool:
+    """Return whether tables already have the wanted layout, so that no resharding is needed."""
     current = layouts.layout_of(gateway.catalog, [table.key for table in wanted.tables])
     return layouts.is_same(wanted, current) and not wanted.group_shards
 
@@ -205,6 +206,7 @@ def _reversible_s(sites: Sites, request: Request, current: Layout, wanted: Layou
 
 
 def _warn_of_lost_colocation(context: Context, wanted: Layout) -> None:
+    """Send the client a notice if resharding separates a table from tables that are co-located with it."""
     names = [table.key for table in wanted.tables]
     left = [name for name in layouts.colocated_with(context.gateway.catalog, names[0]) if name not in names]
     if left and not wanted.is_rewrite:
@@ -218,6 +220,10 @@ def _warn_of_lost_colocation(context: Context, wanted: Layout) -> None:
 
 
 def _wait(context: Context, statement: Statement, request: Request) -> list[Row]:
+    """Run a resharding statement, wait until its tasks have switched or ended, and return their rows.
+
+    PAUSE and RESUME return at once. A task's failure is raised.
+    """
     if request.verb is Verb.WAIT:
         catch_up(context)
         rows = [_row(tasks.find(context.gateway.catalog.resharding, request.numbers[0]))]
@@ -267,6 +273,7 @@ def _checked(task: Task, verb: Verb) -> Task:
 
 
 def _row(task: Task) -> Row:
+    """Return a task's result row: its number, tables, layout, amounts of data and time until the switch."""
     has_switched = task.outcome in (Outcome.DONE, Outcome.REVERSED)
     taken_s = round(task.switched_at - task.begun_at, 1) if has_switched else None
     progress = None if task.stage is Stage.PLANNING else task.progress
@@ -280,5 +287,6 @@ def _result_row(
     progress: Progress | None,
     taken_s: float | None,
 ) -> Row:
+    """Build a resharding statement's row: (task, tables, clause, rows, rows moved, bytes, seconds)."""
     amounts = (None,) * 3 if progress is None else (progress.rows, progress.rows_moved, progress.bytes)
     return (number, shown_names(names), clause, *amounts, taken_s)

@@ -81,7 +81,10 @@ def is_moving(task: Task) -> bool:
 
 
 def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Task:
-    """Apply `changed` to a task. Raises SteeredError if its stage has changed meanwhile, or errors.Error."""
+    """Apply `changed` to a task in the catalog, and return its new state.
+
+    Raises SteeredError if its stage has changed meanwhile, or errors.Error.
+    """
 
     def updated(resharding: Resharding) -> Resharding:
         now = find(resharding, task.number)
@@ -98,7 +101,7 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
 
 
 def next_epoch(gateway: Gateway) -> int:
-    """Allocate a new epoch. Raises errors.Error."""
+    """Increment and return the catalog's epoch, by which sites reject older attempts. Raises errors.Error."""
     with gateway.write_lock:
         amend(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
         return gateway.catalog.resharding.epoch
@@ -113,6 +116,7 @@ def control(gateway: Gateway, number: int, verb: Verb) -> None:
 
 
 def _after_command(task: Task, verb: Verb) -> Task:
+    """Return a task's state after PAUSE, RESUME, CANCEL, CONFIRM or REVERSE; raise if its stage forbids that."""
     is_undecided, is_reversible = task.stage in UNDECIDED, task.stage is Stage.REVERSIBLE
     match verb:
         case Verb.PAUSE | Verb.RESUME if is_undecided or is_reversible:
@@ -145,4 +149,5 @@ def _after_command(task: Task, verb: Verb) -> Task:
 
 
 def _confirmed(task: Task) -> Task:
+    """Return a reversible task moved to the cleaning stage, which discards its old layout."""
     return replace(task, stage=Stage.CLEANING, is_reversing=False, trouble=TaskProblem())

@@ -69,7 +69,10 @@ _TEXT = re.compile(r"(?:VARCHAR|CHARACTER VARYING|TEXT|STRING)(?: \( \d+ \))?")
 
 
 def alter(context: Context, statement: Statement) -> Result:
-    """Run an ALTER. The caller holds the write lock. Raises errors.Error."""
+    """Run ALTER TABLE on all shards or groups of a table, or ALTER VIEW or ALTER SEQUENCE.
+
+    The caller holds the write lock. Raises errors.Error.
+    """
     gateway, connections = context.gateway, context.connections
     sql, written = statement.text, statement.alteration
     kind, name = written.object_kind, written.table or ("",)
@@ -126,7 +129,10 @@ def check_alter(context: Context, statement: Statement) -> None:
 
 
 def _checked(context: Context, table: Table, sql: str) -> tuple[str, AlteredKeys]:
-    """Return `altered_keys`, after rejecting changes that each shard would accept but the whole table cannot."""
+    """Validate an ALTER TABLE, and return its SQL for the shards and its effect on enforced keys.
+
+    It rejects changes that each shard would accept but the whole table cannot, such as dropping the shard key.
+    """
     check_sort_key(context.gateway, table, parse_sort_change(sql) or ())
     sql, keys = altered_keys(table, parse_alter(sql))
     keys.before(context.gateway.catalog, table)
@@ -151,6 +157,7 @@ def _keeps_labels(gateway: Gateway, table: Table, alteration: Alteration) -> boo
 
 
 def _record_enum_name(gateway: Gateway, table: Table, sql: str) -> None:
+    """Record in the catalog which named enum type an ALTER TABLE has given to a column, if any."""
     if (now := gateway.catalog.listed_table(*table.key)) is not None:
         columns = with_enum_names(gateway, now.columns, sql)
         if columns != now.columns:
@@ -172,6 +179,10 @@ def _alter_groups(context: Context, table: Table, sql: str, keys: AlteredKeys) -
 def _alter_shards(
     context: Context, table: Table, sql: str, keys: AlteredKeys, declared: Mapping[str, str]
 ) -> None:
+    """Apply an ALTER TABLE to all local shards atomically, and update the catalog and the views.
+
+    A new sort key, replication mode or VARCHAR length normally changes only the catalog.
+    """
     gateway, connections, alteration = context.gateway, context.connections, parse_alter(sql)
     if (sort_key := parse_sort_change(sql)) is not None:
         gateway.catalogs.publish(gateway.catalog.with_table(replace(table, sort_key=sort_key)))
@@ -251,6 +262,7 @@ def _rename_table(
     name: str,
     statements: dict[int, list[ComposedSql]],
 ) -> None:
+    """Rename a table on its shards and in the catalog, including the references to it there."""
     renamed = with_default_names(replace(table, name=name))
     if keys_of(gateway.instance, table, ["FOREIGN KEY"]):
         raise NotSupportedError(
@@ -338,6 +350,7 @@ def _only_widens(table: Table, name: str, alteration: Alteration) -> bool:
 
 
 def _cannot_change_key(table: Table, column: str) -> NotSupportedError:
+    """Return the error for an ALTER TABLE that would drop a shard key column or change its type."""
     return NotSupportedError(
         f'cannot alter column "{column}" because it is the shard key of table "{table.name}"',
         hint=f"Change the shard key first with ALTER TABLE {quote_identifier(table.name)} SHARD BY.",
@@ -383,6 +396,7 @@ def _view(gateway: Gateway, name: tuple[str, ...]) -> Definition | None:
 
 
 def _with_view_renamed(catalog: Catalog, view: Definition, renamed: Definition) -> Catalog:
+    """Return the catalog with a view's definition and comments moved to its new name."""
     comments = [known for known in catalog.comments if known.is_about("VIEW", view.schema, view.name)]
     catalog = catalog.without_definition(*view.key).with_definition(renamed)
     for comment in comments:

@@ -143,6 +143,7 @@ class AlteredKeys:
         return True
 
     def _retypes(self, columns: Sequence[str]) -> bool:
+        """Return whether the ALTER TABLE changes the type of one of these columns."""
         return any(name.lower() == self.retyped for name in columns)
 
 
@@ -170,6 +171,7 @@ def alter_constraint(context: Context, table: Table, alteration: Alteration) -> 
 
 
 def _of_added(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
+    """Return an ALTER TABLE … ADD for the shards, and the new column's keys that duckraft enforces instead."""
     sql, item = alteration.text, alteration.item
     if alteration.action is Action.ADD_CONSTRAINT:
         return blanked(sql, [clause.timing for clause in unique_keys_in(item)]), AlteredKeys()
@@ -190,6 +192,10 @@ def _of_added(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
 
 
 def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
+    """Add a foreign, unique or primary key to the catalog after checking the rows, and return True.
+
+    Return False for a constraint that the shards must add themselves, such as a CHECK.
+    """
     foreign, unique = list(foreign_keys_in(item)), list(unique_keys_in(item))
     if unique and unique[0].is_primary:
         _check_has_no_primary(table)
@@ -237,6 +243,7 @@ def _key_called(table: Table, name: str) -> UniqueKey | None:
 
 
 def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
+    """Run DROP CONSTRAINT for a catalog key or unique index. Return False if the shards must drop it."""
     gateway, name = context.gateway, alteration.path[0]
 
     def unneeded(columns: Sequence[str]) -> Catalog:
@@ -267,6 +274,7 @@ def _drop(context: Context, table: Table, alteration: Alteration) -> bool:
 
 
 def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
+    """Rename a constraint in the catalog. Return False if the table's groups have it and must rename it."""
     with gateway.internal_connection(about_rows=False) as connection:
         names = [one.name for one in constraints_of(connection, table)]
     after = free_name(table, new_name, "", names)
@@ -291,11 +299,13 @@ def _rename(gateway: Gateway, table: Table, before: str, new_name: str) -> bool:
 
 
 def _check_foreign(finder: Finder, child: Table, key: ForeignKey, parent: Table) -> None:
+    """Raise an error unless a foreign key's column types are comparable and all existing rows satisfy it."""
     check_types(child, key, parent)
     check_foreign_key(finder, bind_foreign_key(finder.gateway, child, key, parent))
 
 
 def _check_has_no_primary(table: Table) -> None:
+    """Raise ProgrammingError (42P16) if the table already has a primary key."""
     if table.primary_key:
         raise ProgrammingError(f'table "{table.name}" can have only one primary key', sqlstate="42P16")
 
@@ -307,6 +317,7 @@ def _check_stored(clauses: Sequence[UniqueClause], generated: dict[str, str]) ->
 
 
 def _missing(table: Table, name: str) -> ProgrammingError:
+    """Return the error for a constraint name that the table does not have."""
     return ProgrammingError(
         f'constraint "{name}" of relation "{table.name}" does not exist', sqlstate="42704"
     )

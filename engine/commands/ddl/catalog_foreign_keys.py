@@ -130,6 +130,7 @@ def _with_each_key(
     own_changed: Callable[[ForeignKey], ForeignKey],
     own: Table,
 ) -> Catalog:
+    """Return the catalog with `changed` applied to each foreign key, or `own_changed` to those of `own`."""
     for table in list(catalog.listed_tables()):
         change = own_changed if table.key == own.key else changed
         keys = tuple(map(change, table.foreign_keys))
@@ -145,7 +146,10 @@ def _resolved(
     clause: ForeignKeyClause,
     taken: Collection[str],
 ) -> ForeignKey:
-    """Resolve and validate a foreign key clause. Raises errors.Error."""
+    """Turn a REFERENCES clause into a named `ForeignKey`, checking its parent's unique key and column types.
+
+    Raises errors.Error.
+    """
     in_own_schema = (table.schema.lower(), clause.parent[-1].lower())
     is_in_own_schema = len(clause.parent) == 1 and (
         in_own_schema == table.key or in_own_schema in gateway.placed.tables
@@ -199,6 +203,7 @@ def _resolved(
 
 
 def _column(table: Table, name: str, position: int | None) -> Column:
+    """Return the column that a foreign key names, ignoring case. Raises ProgrammingError if it is missing."""
     found = next((column for column in table.columns if column.name.lower() == name.lower()), None)
     if found is None:
         raise ProgrammingError(
@@ -210,4 +215,5 @@ def _column(table: Table, name: str, position: int | None) -> Column:
 
 
 def _is_number(column: Column) -> bool:
+    """Return whether a column has an integer, floating-point or DECIMAL type."""
     return column.type in _NUMBERS or column.type.startswith("DECIMAL")

@@ -53,6 +53,10 @@ def backfill_steps(context: Context, statement: Statement) -> Callable[[], Resul
 
 
 def _added_column(context: Context, table: Table, alteration: Alteration) -> Callable[[], Result] | None:
+    """Return a function that adds a column and then fills in its default by UPDATE, or None if not needed.
+
+    It is needed if the default uses a sequence or the clock, or could differ between copies of the table.
+    """
     lexemes, column = alteration.item, alteration.item[0]
     if (first := find_word(lexemes, "DEFAULT", start=1)) is None:
         return None

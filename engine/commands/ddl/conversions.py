@@ -22,9 +22,10 @@ from ...types import quote_identifier
 def with_checked_conversion(
     gateway: Gateway, connections: SessionConnections, table: Table, alteration: Alteration
 ) -> str:
-    """Returns an ALTER TABLE for the shards. Raises DataError if a live row cannot be converted.
+    """Check that an ALTER COLUMN … TYPE can convert all live rows, and return it with USING TRY(…).
 
-    The caller holds the write lock.
+    Other SQL is returned unchanged. The caller holds the write lock. Raises DataError if a live row cannot be
+    converted.
     """
     sql = alteration.text
     if not (alteration.column_of(Action.SET_TYPE) and alteration.uncollated_type):

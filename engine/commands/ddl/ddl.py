@@ -48,6 +48,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
 
 def _run(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Dispatch CREATE, ALTER, COMMENT or DROP to the handler of its kind, and return the result."""
     gateway, connections, sql = context.gateway, context.connections, statement.text
     if statement.kind is StatementKind.CREATE_DEFINITION or statement.is_temporary:
         gateway.sequences.note_definition(sql)
@@ -70,6 +71,7 @@ def _run(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 
 def _drop(context: Context, statement: Statement) -> Result:
+    """Run a DROP of tables, or dispatch that of an index, sequence, schema, view, macro or type."""
     gateway, connections, kind = context.gateway, context.connections, statement.object_kind
     if kind == "INDEX":
         return drop_index(context, statement)

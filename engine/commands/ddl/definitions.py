@@ -36,7 +36,7 @@ _STAYS = Notice(
 
 
 def define(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run CREATE, DROP or ALTER."""
+    """Take the locks that a DDL statement needs and run it, in the session's transaction if it has one."""
     from . import ddl  # Imported lazily: it needs the planner.
 
     fill_system_tables(context.gateway, statement.text)
@@ -76,6 +76,7 @@ def define(context: Context, statement: Statement, parameters: Parameters) -> Re
 
 
 def _note_text(context: Context, name: str, sql: str) -> None:
+    """Remember the SQL that defined or renamed a temporary object, to find later which tables it uses."""
     context.connections.transactions.definitions.temporary_texts[name.lower()] = sql
 
 

@@ -42,10 +42,10 @@ def change_indexed(
     unique: AddedUnique | None = None,
     rebuild: Callable[[], Rebuilt | None] = lambda: None,
 ) -> None:
-    """Alter a table as `change_shards` does, whatever indexes it has. Raises errors.Error.
+    """Alter all shards of a table atomically, dropping and recreating its indexes if DuckDB requires that.
 
     `name` is the table's new name, `renamed` a column's (old, new) name, and `unique` the key that is added, if any.
-    `rebuild` returns how to rebuild the table if DuckDB cannot alter it.
+    `rebuild` returns how to rebuild the table if DuckDB cannot alter it. Raises errors.Error.
     """
 
     def checked(writers: Writers) -> Catalog:
@@ -151,6 +151,7 @@ def around_indexes(
 
 
 def _ours(text: str) -> ComposedSql:
+    """Wrap generated SQL as a `ComposedSql` whose errors have no position in the user's statement."""
     return ComposedSql(((text, None),))
 
 

@@ -107,6 +107,7 @@ def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Defin
 
 
 def _local_indexes(table: Table) -> list[UniqueKey]:
+    """Return a table's unique indexes that each shard can enforce alone."""
     return [key for key in table.local_keys if key.kind is KeyKind.INDEX]
 
 

@@ -74,6 +74,7 @@ def create_index(context: Context, statement: Statement) -> Result:
 
 
 def _create_in_catalog(context: Context, table: Table, name: str, create: ComposedSql) -> None:
+    """Validate an index and record it in the catalog only. A unique one is first checked against the rows."""
     gateway = context.gateway
     definition, is_local_key = definition_of(gateway, table, create)
     table = with_catalog_index(table, name, definition, is_local_key=is_local_key)

@@ -35,7 +35,10 @@ _CALLED = frozenset({"MACRO", "FUNCTION", "MACRO TABLE", "FUNCTION TABLE", "TYPE
 
 
 def scope_of(context: Context, statement: Statement) -> DdlScope:
-    """Return what a statement locks by the current catalog. Raises errors.Error."""
+    """Return the objects that a DDL statement must lock, according to the current catalog.
+
+    They include the tables that its transaction has written. Raises errors.Error.
+    """
     gateway = context.gateway
     scope = _own_scope(context, statement)
     changed = set(scope.changed)
@@ -52,6 +55,7 @@ def scope_of(context: Context, statement: Statement) -> DdlScope:
 
 
 def _own_scope(context: Context, statement: Statement) -> DdlScope:
+    """Return the objects that DDL must lock for its own target, or a global lock if it is not recognized."""
     gateway, name = context.gateway, statement.target or ("",)
     about = statement.target_kind
     if statement.kind in (StatementKind.ACCESS, StatementKind.FILES):
@@ -74,7 +78,7 @@ def _own_scope(context: Context, statement: Statement) -> DdlScope:
 
 
 def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScope:
-    """Return the scope of DDL on tables or views, or on their columns, indexes or triggers."""
+    """Return the tables and views to lock for DDL on them, or on their columns, indexes or triggers."""
     gateway, text = context.gateway, statement.text
     drops_tables = statement.kind is StatementKind.DROP and statement.object_kind == "TABLE"
     changed = _keys(gateway, (drops_tables and statement.listed_names) or [name])
@@ -99,7 +103,7 @@ def _of_relations(context: Context, statement: Statement, name: Name) -> DdlScop
 
 
 def _of_schema(gateway: Gateway, schema: str) -> DdlScope:
-    """Return the scope of DROP SCHEMA."""
+    """Return what DROP SCHEMA locks: its tables, views, sequences and their users, or everything."""
     catalog = gateway.catalog
     definitions = [one for one in catalog.definitions if one.key[1] == schema and one.kind != "SCHEMA"]
     changed = {table.key for table in catalog.listed_tables() if table.key[0] == schema}
@@ -109,7 +113,7 @@ def _of_schema(gateway: Gateway, schema: str) -> DdlScope:
 
 
 def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
-    """Return the scope of DDL on a macro or a type."""
+    """Return what DDL on a macro or type locks: everything if it replaces or drops one, or shadows a built-in."""
     key, is_type = key_of(gateway, name), statement.object_kind == "TYPE"
     if statement.kind is StatementKind.ALTER or key[1] == GLOBAL_FENCE:
         return _GLOBAL
@@ -157,4 +161,5 @@ def _drawing(gateway: Gateway, sequences: Iterable[Sequence]) -> Set[Key]:
 
 
 def _keys(gateway: Gateway, names: Iterable[Name]) -> set[Key]:
+    """Resolve names to (schema, name) catalog keys, skipping those in other databases."""
     return {key_of(gateway, name) for name in names if not gateway.is_elsewhere(name)}

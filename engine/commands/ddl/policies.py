@@ -60,6 +60,7 @@ def translated(context: Context, statement: Statement) -> Statement:
 
 
 def _in_duckdb(context: Context, table: Object, condition: str) -> str:
+    """Translate a policy's condition to DuckDB's SQL, leaving session values such as the user unevaluated."""
     calls: dict[str, str] = {}
 
     def shield(_: SessionValue, call: str) -> str:
@@ -126,6 +127,7 @@ def change_row_security(context: Context, statement: Statement) -> Result:
 
 
 def _find(context: Context, name: tuple[str, ...]) -> Object:
+    """Resolve the table or view of a row-level security statement. It must exist and be permanent."""
     gateway = context.gateway
     if name[1:] and name[-2].lower() == "public" and not gateway.has_schema("public"):
         name = ("main", name[-1])
@@ -138,6 +140,7 @@ def _find(context: Context, name: tuple[str, ...]) -> Object:
 
 
 def _check_kind(context: Context, relation: Object, *, is_for_views: bool) -> None:
+    """Raise ProgrammingError unless a relation is a plain view if `is_for_views`, or else one with rows."""
     catalog, key = context.gateway.catalog, relation[1:]
     has_rows = (
         catalog.listed_table(*key) is not None or catalog.options.get(key, TableOptions()).is_incremental
@@ -153,6 +156,7 @@ def _check_kind(context: Context, relation: Object, *, is_for_views: bool) -> No
 def _with_policy(
     context: Context, table: Object, security: RowSecurity, parsed: PolicyStatement
 ) -> RowSecurity:
+    """Validate CREATE, ALTER or DROP POLICY, and return the table's row security with it applied."""
     old, taken = security.find(parsed.name), parsed.name if parsed.verb == "CREATE" else parsed.new_name
     if old is None and parsed.verb != "CREATE":
         raise ProgrammingError(
@@ -178,7 +182,7 @@ def _with_policy(
 
 
 def _stored(context: Context, table: Object, condition: str) -> str:
-    """Check a condition, and return it as the catalog keeps it."""
+    """Check that a policy's condition is Boolean, permitted and supported; return it with qualified names."""
     if parameter_names(condition):
         raise ProgrammingError("a policy cannot have parameters", sqlstate="42P02")
     sql = qualified_in(context.gateway, without_schema(unwrapped(without_comments(condition)), *table[1:]))

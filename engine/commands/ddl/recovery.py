@@ -97,6 +97,7 @@ def create_gateway_objects(
 
 
 def _show_schemas(gateway: Gateway) -> None:
+    """Create the catalog's schemas in the gateway's DuckDB database, if they are missing."""
     schemas = [known.name for known in gateway.catalog.definitions if known.kind == "SCHEMA"]
     schemas += [table.schema for table in gateway.catalog.ready_tables()]
     for schema in dict.fromkeys(schemas):

@@ -53,7 +53,7 @@ _OTHER_KINDS = {
 
 
 def change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement about roles. Raises errors.Error."""
+    """Run CREATE, ALTER or DROP of a role, GRANT, REVOKE or OWNER TO. Raises errors.Error."""
     if parameters is not None:
         raise ProgrammingError(
             "role statements take no parameters",
@@ -120,6 +120,7 @@ def change_privileges(context: Context, statement: Statement, change: Callable[[
 
 
 def _check_format(context: Context, before: Access, after: Access) -> None:
+    """Refuse the first use of policies, column privileges or new role options until all nodes are upgraded."""
     if after.needs_newest_format and not before.needs_newest_format:
         check_upgraded(context.gateway, "use", "policies, column privileges or this role option")
 
@@ -141,6 +142,7 @@ def _host(address: str) -> str:
 
 
 def _with_verifier(statement: AccessStatement) -> AccessStatement:
+    """Return CREATE or ALTER ROLE with its password replaced by a verifier, or by None if it is empty."""
     if not isinstance(statement, (CreateRole, AlterRole)) or "password" not in statement.changes:
         return statement
     password = statement.changes["password"]
@@ -226,6 +228,7 @@ class _Change:
                 return self._change_owner(context, statement)
 
     def _create(self, statement: CreateRole) -> Access:
+        """Authorize CREATE ROLE, and return the access rules with the new role and its memberships."""
         self._check_manages()
         if self.access.find(statement.name) is not None:
             if statement.if_not_exists:
@@ -244,6 +247,7 @@ class _Change:
         return changed
 
     def _alter(self, statement: AlterRole) -> Access:
+        """Authorize ALTER ROLE, and return the access rules with the role's new attributes or password."""
         is_self = self.who is not None and self.who.lower() == statement.name.lower()
         if not (is_self and statement.changes.keys() <= _SELF):
             self._check_manages()
@@ -253,6 +257,7 @@ class _Change:
         return self.access.with_role(_role_with(role, statement.changes))
 
     def _set(self, statement: SetForRole) -> Access:
+        """Authorize ALTER ROLE … SET or RESET, and return the access rules with the role's new settings."""
         is_self = self.who is not None and self.who.lower() == statement.name.lower()
         if not is_self:
             self._check_manages()
@@ -271,6 +276,7 @@ class _Change:
         return self.access.with_role(replace(role, settings=settings, locked_settings=locked))
 
     def _rename(self, name: str, new_name: str) -> Access:
+        """Authorize renaming a role, and return the access rules with the new name, also in memberships."""
         self._check_manages()
         role = self.access.role(name)
         self._check_no_escalation(role)
@@ -289,6 +295,7 @@ class _Change:
         return self.access.with_roles_of(replace(self.access, roles=roles))
 
     def _drop(self, statement: DropRoles, user: str) -> Access:
+        """Authorize DROP ROLE, and return the access rules without the roles. The current user is refused."""
         self._check_manages()
         changed = self.access
         for name in statement.names:
@@ -302,6 +309,7 @@ class _Change:
         return changed
 
     def _grant_system(self, statement: GrantOnSystem) -> Access:
+        """Return the access rules after GRANT or REVOKE of system privileges, which the grantor must have."""
         self._check_manages()
         changed = self.access
         for right in statement.rights:
@@ -316,6 +324,7 @@ class _Change:
         return changed
 
     def _grant_roles(self, statement: GrantRoles) -> Access:
+        """Authorize GRANT or REVOKE of role memberships, and return the resulting access rules."""
         self._check_manages()
         changed = self.access
         for group in statement.groups:
@@ -331,6 +340,7 @@ class _Change:
         return changed
 
     def _grant_tables(self, context: Context, statement: GrantOnTables) -> Access:
+        """Return the access rules after GRANT or REVOKE on tables or columns, which the grantor must own."""
         changed = self.access
         for target in self._targets(context, statement):
             if self.who is not None and not self.access.owns(self.who, target):
@@ -348,6 +358,7 @@ class _Change:
         return changed
 
     def _column(self, target: Object, name: str) -> Object:
+        """Return the object on which a column's privileges are granted. The table must have that column."""
         if (table := self.catalog.listed_table(*target[1:])) is None:
             raise NotSupportedError(
                 "column privileges are only supported for tables",
@@ -360,6 +371,7 @@ class _Change:
         return column_of(target, name)
 
     def _grant_new(self, statement: AlterDefaultPrivileges, user: str) -> Access:
+        """Authorize ALTER DEFAULT PRIVILEGES, and return the access rules with the grants on future objects."""
         makers = [self.access.role(name).name for name in statement.makers] or [user.lower()]
         for maker in makers:
             if (
@@ -384,6 +396,7 @@ class _Change:
         return "main"
 
     def _targets(self, context: Context, statement: GrantOnTables) -> Iterable[Object]:
+        """Return the relations that a GRANT or REVOKE names, or all relations or sequences of its schema."""
         known = self.catalog.objects()
         if statement.tables is None:
             schema = statement.schema.lower()
@@ -393,6 +406,7 @@ class _Change:
         return [_known(context, known, RELATION, name) for name in statement.tables]
 
     def _change_owner(self, context: Context, statement: ChangeOwner) -> Access:
+        """Return the access rules after OWNER TO. The caller must own the object and belong to the new owner."""
         kind = _OTHER_KINDS.get(statement.kind, RELATION)
         target = _known(context, self.catalog.objects(), kind, statement.target)
         owner = self.access.role(statement.owner).name
@@ -404,6 +418,7 @@ class _Change:
         return self.access.with_owner(target, owner)
 
     def _check_manages(self) -> None:
+        """Raise a permission error unless the acting role is unrestricted or has MANAGE USERS."""
         if self.who is not None and not self.access.may(self.who, Privilege.MANAGE_USERS):
             granted = f"Use GRANT {Privilege.MANAGE_USERS} ON SYSTEM to grant the privilege."
             raise _denied(
@@ -411,7 +426,7 @@ class _Change:
             )
 
     def _check_no_escalation(self, role: Role) -> None:
-        """Prevent privilege escalation through a role that has more privileges than the current one."""
+        """Refuse to change or grant a role that has system privileges or attributes that the acting role lacks."""
         if self.who is None or role.name == self.who.lower():
             return
         groups = [self.access.role(name) for name in self.access.memberships(role.name) - {PUBLIC}]
@@ -421,6 +436,7 @@ class _Change:
             raise _denied(f'role "{role.name}" has privileges that role "{self.who}" does not have')
 
     def _check_gives(self, changes: Mapping[str, Any]) -> None:
+        """Raise a permission error if a role other than a superuser gives out SUPERUSER or BYPASSRLS."""
         if self.who is not None and changes.get("superuser"):
             raise _denied("must be superuser to create superusers")
         if self.who is not None and changes.get("bypasses_policies"):
@@ -428,11 +444,13 @@ class _Change:
 
 
 def _role_with(role: Role, changes: Mapping[str, Any]) -> Role:
+    """Return a role with these attributes changed. `password` sets its verifier."""
     fields = {("verifier" if name == "password" else name): value for name, value in changes.items()}
     return replace(role, **fields)
 
 
 def _known(context: Context, known: frozenset[Object], kind: str, name: tuple[str, ...]) -> Object:
+    """Resolve a name to a (kind, schema, name) object. Raises ProgrammingError unless it is in `known`."""
     if kind == "SCHEMA":
         schema, last = "main", name[-1]
     elif context.gateway.is_elsewhere(name):
@@ -448,4 +466,5 @@ def _known(context: Context, known: frozenset[Object], kind: str, name: tuple[st
 
 
 def _denied(message: str, hint: str = "Ask a superuser to do this.") -> ProgrammingError:
+    """Return an insufficient-privilege error (42501) with this message and hint."""
     return ProgrammingError(message, sqlstate="42501", hint=hint)

@@ -25,7 +25,10 @@ _SHORT_TRANSACTION_S = 0.05
 
 
 def despite_old_versions(gateway: Gateway, table: Table | None, run: Callable[[], Result]) -> Result:
-    """Run DDL on a table that is locked exclusively, if need be after rewriting it. Raises errors.Error."""
+    """Run DDL on an exclusively locked table, and retry it if old row versions may have made it fail.
+
+    The first retry follows a pause, and the second a rewrite of the table. Raises errors.Error.
+    """
     if table is None:
         return run()
     try:
@@ -72,6 +75,7 @@ def rewrite(gateway: Gateway, table: Table) -> bool:
 
 
 def _rewrite_shard(gateway: Gateway, blueprint: Blueprint, home: int) -> None:
+    """Replace a table on one shard with a copy that has no old row versions, in an unlogged transaction."""
     with gateway.internal_connection() as connection, gateway.versions.changing([home]):
         settings.apply_baseline(connection)
         use_shard(connection, home)

@@ -60,6 +60,7 @@ def _tables_of(gateway: Gateway, schema: str) -> list[Table]:
 
 
 def _without_definitions(gateway: Gateway, schema: str) -> Catalog:
+    """Return the catalog without a schema and its definitions and sequences, which the gateway forgets too."""
     changed = gateway.catalog.without_definition("SCHEMA", "main", schema)
     for definition in gateway.catalog.definitions:
         if definition.schema.lower() == schema:

@@ -74,6 +74,7 @@ def change_options(
 
 
 def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
+    """Read a sequence's current options and position from DuckDB."""
     with gateway.internal_connection() as connection:
         ((start, minimum, maximum, step, cycles, last),) = duck.rows(
             connection,
@@ -87,7 +88,7 @@ def _shape_of(gateway: Gateway, sequence: Sequence) -> _Shape:
 
 
 def _changed(shape: _Shape, options: Iterable[Option]) -> _Shape:
-    """Return `shape` with `options` applied."""
+    """Return a sequence's state after ALTER SEQUENCE options. Raises DataError if its value is out of range."""
     restart: int | None = None
     restarts = False
     for option, number in options:  # CACHE and AS have no effect.

@@ -128,17 +128,20 @@ def sequences_used_by(gateway: Gateway, tables: Iterable[Table]) -> list[Sequenc
 
 
 def _drawn_by_defaults(gateway: Gateway, table: Table) -> set[_Key]:
+    """Return the keys of the sequences that a table's column defaults draw from."""
     grouped = gateway.catalog.grouped.get(table.key)
     found = defaults_of(gateway.instance, table) if grouped is None else grouped.made_by[:1]
     return _placed(gateway, [name for default in found for name in sequence_names(at_gateway(default))])
 
 
 def _placed(gateway: Gateway, names: Iterable[tuple[str, ...]]) -> set[_Key]:
+    """Resolve possibly unqualified names to case-folded (schema, name) keys."""
     placed = [gateway.schema_and_name(name) for name in names]
     return {(schema.lower(), name.lower()) for schema, name in placed}
 
 
 def _check_dependents(sequence: Sequence, tables: list[Table]) -> None:
+    """Refuse to drop or replace a sequence if any tables depend on it, and list them in the error."""
     if tables:
         raise ProgrammingError(
             f'Cannot drop entry "{sequence.name}" because there are entries that depend on it.',

@@ -46,6 +46,7 @@ def check_view_sort_key(gateway: Gateway, view: ViewDefinition, key: SortKey) ->
 
 
 def _check_columns(available: Sequence[Column], key: SortKey) -> None:
+    """Reject a SORTED BY key with a column that is missing, repeated or of a type that cannot be sorted."""
     columns, seen = {column.name.lower(): column for column in available}, set[Column]()
     for one in key:
         if (column := columns.get(one.name.lower())) is None:

@@ -128,12 +128,14 @@ def with_server_zone(gateway: Gateway, options: TableOptions) -> TableOptions:
 
 
 def _boolean(name: str, text: str) -> bool:
+    """Parse an option's value as `true` or `false`, ignoring case. Raises ProgrammingError otherwise."""
     if text.lower() not in ("true", "false"):
         raise ProgrammingError(f"{name} requires a Boolean value", sqlstate="22023")
     return text.lower() == "true"
 
 
 def _publish(gateway: Gateway, key: tuple[str, str], options: TableOptions) -> None:
+    """Save a table's or view's options in a new catalog version, or remove its entry if none is set."""
     others = {other: one for other, one in gateway.catalog.options.items() if other != key}
     kept = others | ({key: options} if options.settings else {})
     gateway.catalogs.publish(replace(gateway.catalog.next_version(), options=kept))
@@ -196,6 +198,7 @@ def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
 
 
 def _check_combination(catalog: Catalog, table: Table, options: TableOptions) -> None:
+    """Reject table options that are incomplete or conflict, such as `ttl` without `ttl_column`."""
     if bool(options.ttl) != bool(options.ttl_column):
         problem = "ttl and ttl_column must be set together"
     elif not bool(options.rollup_of) == bool(options.rollup_query) == bool(options.rollup_merge):
@@ -212,6 +215,7 @@ def _check_combination(catalog: Catalog, table: Table, options: TableOptions) ->
 
 
 def _check_ttl_column(table: Table, name: str) -> None:
+    """Raise ProgrammingError unless the TTL column exists and is a date or a timestamp."""
     column = next((one for one in table.columns if one.name.lower() == name.lower()), None)
     if column is None:
         raise ProgrammingError(f'column "{name}" of table "{table.name}" does not exist', sqlstate="42703")

@@ -113,6 +113,7 @@ def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt |
 
 
 def _without_column(now: Rebuilt, name: str) -> Rebuilt:
+    """Return a table's definition without a column and without the table constraints that name it."""
     kept = []
     for item in now.items:
         lexemes = significant(item)
@@ -124,6 +125,7 @@ def _without_column(now: Rebuilt, name: str) -> Rebuilt:
 
 
 def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuilt:
+    """Return a table's definition with a column's new type, filled by the USING expression or a cast."""
     name, kind = folded(alteration.path[0]), full_type_names(gateway, alteration.sql(alteration.type))
     cast = f"CAST({quote_identifier(name)} AS {full_type_names(gateway, alteration.uncollated_type)})"
     value = alteration.sql(alteration.expression) or cast
@@ -148,7 +150,10 @@ def _with_type(gateway: Gateway, now: Rebuilt, alteration: Alteration) -> Rebuil
 
 
 def _without_constraint(now: Rebuilt, constraint: Constraint) -> Rebuilt | None:
-    """Remove a constraint. DuckDB prints a single-column key inline, and other constraints after the columns."""
+    """Return a table's definition without a constraint, or None if it is not found there.
+
+    DuckDB prints a single-column key inline, and other constraints after the columns.
+    """
     text = _bare(constraint.text)
     items = tuple(item for item in now.items if _bare(item) != text)
     if len(items) == len(now.items) and len(constraint.columns) == 1:
@@ -157,6 +162,7 @@ def _without_constraint(now: Rebuilt, constraint: Constraint) -> Rebuilt | None:
 
 
 def _without_key(item: str, constraint: Constraint) -> str:
+    """Return a column definition without its inline PRIMARY KEY or UNIQUE, if that is the given constraint."""
     lexemes = significant(item)
     if is_table_constraint(lexemes) or lexemes[0].identifier != constraint.columns[0]:
         return item
@@ -173,4 +179,5 @@ def _without_key(item: str, constraint: Constraint) -> str:
 
 
 def _bare(text: str) -> str:
+    """Return SQL without whitespace and comments, for comparing texts."""
     return "".join(lexeme.text for lexeme in significant(text))

@@ -113,8 +113,7 @@ def _validated(gateway: Gateway, definition: Definition) -> Definition:
 
 
 def _bare(gateway: Gateway, sql: str) -> str:
-    """Blank out this database's name where it qualifies another name, since the schema-only copy is named
-    differently."""
+    """Blank out this database's name where it qualifies another, since the schema-only copy's name differs."""
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes[1:], 1):
         is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."
@@ -154,6 +153,7 @@ def following_triggers(gateway: Gateway, statement: Statement) -> Iterator[None]
 
 
 def _publish_triggers(gateway: Gateway, triggers: list[Trigger]) -> None:
+    """Make these the catalog's triggers, saving it if that changes it, and refresh the trigger listing."""
     changed = with_triggers(gateway.catalog, triggers)
     if changed is not gateway.catalog:
         gateway.catalogs.publish(changed)
@@ -174,6 +174,7 @@ def _targets(gateway: Gateway, statement: Statement) -> set[Object]:
 
 
 def _check_unneeded(triggers: list[Trigger], targets: set[Object]) -> None:
+    """Refuse to drop or replace objects on which any of these triggers depends (2BP01)."""
     for target in sorted(targets):
         needing = [one for one in triggers if target in one.definition.needs]
         if needing:
@@ -204,6 +205,7 @@ def _altered(trigger: Trigger, alteration: Alteration, targets: set[Object]) -> 
 
 
 def _dependency_error(verb: str, target: Object, triggers: list[Trigger], hint: str) -> ProgrammingError:
+    """Return the error for dropping or altering an object on which these triggers depend."""
     return ProgrammingError(
         f'Cannot {verb} entry "{target[2]}" because there are entries that depend on it.',
         sqlstate="2BP01",

@@ -74,6 +74,7 @@ def _of_casts(reader: Reader) -> Iterator[int]:
 
 
 def _of_columns(reader: Reader) -> Iterator[int]:
+    """Yield the index of the lexeme at which each column's type begins in a CREATE TABLE column list."""
     for first, _ in reader.listed(1, reader.end - 1):
         if reader.word(first) != "CONSTRAINT":
             yield first + 1

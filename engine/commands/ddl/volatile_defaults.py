@@ -71,7 +71,10 @@ def filled_column(gateway: Gateway, table: Table, alteration: Alteration) -> Fil
 
 
 def filled_again(gateway: Gateway, text: str) -> FilledColumn | None:
-    """Return `filled_column` for a shard's statement that is being redone, whose change is already in the catalog."""
+    """Return the column that a redone ALTER fills non-deterministically, or None.
+
+    `text` is a shard's statement, whose change is already in the catalog.
+    """
     alteration = parse_alter(text)
     table = gateway.catalog.table(*alteration.table[-2:]) if alteration.table else None
     return None if table is None else filled_column(gateway, table, alteration)

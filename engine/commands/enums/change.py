@@ -40,7 +40,7 @@ class EnumChange:
         return f"{quote_identifier(self.definition.schema)}.{quote_identifier(last)}"
 
     def columns_of(self, table: Table) -> list[Column]:
-        """Returns the columns of a table that the change affects. Raises ProgrammingError if that is uncertain."""
+        """Return the columns of a table that ALTER TYPE affects. Raises ProgrammingError if that is uncertain."""
         return [column for column in table.columns if self._affects(table, column)]
 
     def _affects(self, table: Table, column: Column) -> bool:
@@ -70,7 +70,7 @@ class EnumChange:
         return True
 
     def is_named_in(self, sql: str) -> bool:
-        """Returns whether SQL casts to the type by its name."""
+        """Return whether SQL casts to the type by its name."""
         return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: ""}) != sql
 
     def rewritten(self, sql: str, tables: Sequence[Table], what: str, *, is_value: bool = False) -> str:
@@ -123,7 +123,7 @@ class EnumChange:
                 yield lexeme.start, lexeme.end
 
     def _cast_to(self, lexemes: list[Lexeme], at: int) -> tuple[str, str] | None:
-        """Returns the key of the user-defined type that a string is cast to, or None."""
+        """Return the key of the user-defined type that a string is cast to, or None."""
         is_cast = any(one.text == "::" or one.upper == "AS" for one in lexemes[at + 1 : at + 2])
         if not is_cast or (lexemes[at + 1].upper == "AS" and lexemes[at - 2].upper != "CAST"):
             return None
@@ -132,7 +132,7 @@ class EnumChange:
         return key if any(one.key == ("TYPE", *key) for one in self.gateway.catalog.definitions) else None
 
     def obstacle(self, what: str) -> Error:
-        """Returns the error for an object that cannot follow the change."""
+        """Return the error for a dependent object that cannot be rewritten for the ALTER TYPE."""
         return ProgrammingError(
             f'cannot alter type "{self.definition.name}" because {what} depends on it',
             sqlstate="2BP01",
@@ -141,7 +141,7 @@ class EnumChange:
 
 
 def _compared_column(lexemes: list[Lexeme], at: int) -> str:
-    """Returns the lowercase name before a string in `name = 'a'` or `name IN ('a', 'b')`, or an empty string."""
+    """Return the lowercase name before a string in `name = 'a'` or `name IN ('a', 'b')`, or ""."""
     is_compared = False
     for lexeme in reversed(lexemes[:at]):
         word = lexeme.upper or lexeme.text

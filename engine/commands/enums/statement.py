@@ -40,7 +40,7 @@ from .change import EnumChange
 
 @dataclass(slots=True)
 class _Steps:
-    """The statements that run before and after the type and its columns change."""
+    """These are the statements that convert the columns of a type, and those that run before and after."""
 
     before: list[str] = field(default_factory=list)
     columns: list[str] = field(default_factory=list)
@@ -48,7 +48,10 @@ class _Steps:
 
 
 def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Result:
-    """Runs the statement, all of it or nothing. Raises errors.Error."""
+    """Add or rename an enum's label, or rename a type, and update all its uses in one transaction.
+
+    Raises errors.Error.
+    """
     gateway = context.gateway
     context.connections.transactions.check_usable()
     catch_up(context)
@@ -71,6 +74,7 @@ def alter_type(context: Context, name: tuple[str, ...], action: Action) -> Resul
 
 
 def _find(gateway: Gateway, name: tuple[str, ...]) -> Definition:
+    """Return the catalog's definition of a user-defined type. Raises ProgrammingError if there is none."""
     key = ("TYPE", *(part.lower() for part in gateway.schema_and_name(name)))
     found = next((one for one in gateway.catalog.definitions if one.key == key), None)
     if found is None or gateway.is_elsewhere(name):
@@ -79,6 +83,7 @@ def _find(gateway: Gateway, name: tuple[str, ...]) -> Definition:
 
 
 def _statements(change: EnumChange) -> list[str]:
+    """Return, in order, the ordinary DDL that carries out an ALTER TYPE and updates all that uses the type."""
     gateway, definition, steps = change.gateway, change.definition, _Steps()
     for table in gateway.catalog.listed_tables():
         _check_table(change, table)
@@ -125,7 +130,7 @@ def _add_table(change: EnumChange, table: Table, steps: _Steps) -> None:
 
 
 def _conversion(change: EnumChange, table: Table, column: Column) -> str:
-    """Returns the action of ALTER TABLE that gives a column the new type. DuckDB casts between enums by label."""
+    """Return the action of ALTER TABLE that gives a column the new type. DuckDB casts between enums by label."""
     name, action = quote_identifier(column.name), change.action
     dimensions = column.type.removeprefix(change.before)
     if dimensions.strip("[]") or (isinstance(action, RenameValue) and dimensions not in ("", "[]")):
@@ -143,7 +148,7 @@ def _conversion(change: EnumChange, table: Table, column: Column) -> str:
 
 
 def _check_table(change: EnumChange, table: Table) -> None:
-    """Raises ProgrammingError if an index or a generated column would have to be rewritten."""
+    """Refuse an ALTER TYPE for which a table's index or generated column would have to be rewritten."""
     with change.gateway.internal_connection(about_rows=False) as connection:
         texts = {f'index "{one.name}"': one.sql for one in indexes_of(connection, table)}
     texts |= {f'index "{key.name}"': " ".join((*key.expressions, key.condition)) for key in table.unique_keys}
@@ -181,6 +186,7 @@ def _definitions(change: EnumChange) -> Iterator[str]:
 
 
 def _or_replace(sql: str) -> str:
+    """Rewrite a CREATE VIEW or MACRO as CREATE OR REPLACE, without IF NOT EXISTS."""
     lexemes = significant(sql)
     kind = 3 if lexemes[1].upper == "OR" else 1
     kind += lexemes[kind].upper == "RECURSIVE"
@@ -190,10 +196,11 @@ def _or_replace(sql: str) -> str:
 
 
 def _comment_on(gateway: Gateway, definition: Definition, name: str) -> str:
-    """Returns the statement that gives the type `name` the comment that `definition` has now."""
+    """Return the statement that gives the type `name` the comment that `definition` has now."""
     texts = [quote_string(one.text) for one in gateway.catalog.comments if one.is_about(*definition.key)]
     return f"COMMENT ON TYPE {name} IS {texts[0] if texts else 'NULL'}"
 
 
 def _name(definition: Definition) -> str:
+    """Return an object's quoted, schema-qualified SQL name."""
     return f"{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"

@@ -45,6 +45,7 @@ def copy_database(context: Context, statement: Statement) -> Result:
 
 
 def _copy_out(context: Context, target: str, parts: set[str]) -> None:
+    """Copy this database's schema, rows or both to an attached one, from one snapshot and atomically."""
     with all_committed(context), outline(context.gateway) as made:
         connection = made.connection
         _, tables = _written(connection)
@@ -70,6 +71,7 @@ def _copy_out(context: Context, target: str, parts: set[str]) -> None:
 
 
 def _copy_in(context: Context, source: str, parts: set[str]) -> None:
+    """Copy an attached database's schema, rows or both into this one. A failure undoes the copy."""
     with scratch(context.gateway) as connection:
         duck.execute(connection, f"COPY FROM DATABASE {quote_identifier(source)} TO {NAME} (SCHEMA)")
         schema, tables = _written(connection)
@@ -85,6 +87,7 @@ def _copy_in(context: Context, source: str, parts: set[str]) -> None:
 
 
 def _written(connection: duck.Connection) -> tuple[str, list[OutlineTable]]:
+    """Export a schema-only database to a temporary directory, and return its DDL script and its tables."""
     with tempfile.TemporaryDirectory() as folder:
         return export_outline(connection, Path(folder))
 
@@ -105,6 +108,7 @@ def _comments(connection: duck.Connection, database: str) -> list[str]:
 
 
 def _name(table: OutlineTable, *database: str) -> str:
+    """Return a table's quoted, schema-qualified SQL name, prefixed with a database if one is given."""
     return ".".join(map(quote_identifier, (*database, *table.name)))
 
 

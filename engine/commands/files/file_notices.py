@@ -83,6 +83,7 @@ def _reading(
     *,
     has_types: bool,
 ) -> FileRead:
+    """Describe how a CSV file is read: its options, its delimiter and the columns that it fills."""
     return FileRead(read, frozenset(options), delimiter_of(options), filled, has_types)
 
 
@@ -95,6 +96,7 @@ def delimiter_of(options: Mapping[str, str]) -> str | None:
 def _read(
     gateway: Gateway, query: str, parameters: Parameters, count: int
 ) -> tuple[Sequence[Column], Sequence[Row]]:
+    """Run a file query on an internal connection, and return its columns and its first `count` rows."""
     with gateway.internal_connection() as connection:
         duck.execute(connection, f"SELECT * FROM ({query}\n) LIMIT {count}", parameters_in(query, parameters))
         return columns_of(connection), duck.guarded(connection.fetchall)

@@ -209,8 +209,7 @@ def _define(
 
 
 def _clause(context: Context, text: str, *, stays: bool) -> str:
-    """Adapt a sharding clause to this database: use the table's original groups if they exist, or else the available
-    ones.
+    """Adapt an exported sharding clause: keep its groups if they exist here, or else use the available ones.
 
     `stays` keeps a local table local.
     """
@@ -227,7 +226,7 @@ def _clause(context: Context, text: str, *, stays: bool) -> str:
 
 
 def run_all(context: Context, statements: Iterable[str]) -> None:
-    """Run statements that belong to a copy of a database. Raises errors.Error."""
+    """Run statements in the session one by one, discarding their results. Raises errors.Error."""
     for sql in statements:
         _run(context, sql)
 
@@ -246,7 +245,7 @@ def _drop(context: Context, made: Made) -> list[str]:
 
 
 def _load(context: Context, directory: str, statement: StatementText, parts: CopyParts) -> None:
-    """Run a statement of `load.sql`."""
+    """Load one table by its COPY in `load.sql`, or from `exact.duckdb` if the statement is marked so."""
     with _named(statement, LOAD):
         if statement.text.endswith(EXACT_MARK):
             _load_exactly(context, directory, parts.name)
@@ -310,6 +309,6 @@ def _named(statement: StatementText, file: str) -> Iterator[None]:
 
 
 def _run(context: Context, sql: str) -> None:
-    """Run one statement."""
+    """Run a generated statement in the session and discard its result. Its errors get no position."""
     with at_position(None):
         context.run(sql).close()

@@ -299,6 +299,7 @@ def _blank_lines(sample: Sample | None, options: Mapping[str, str]) -> blank_lin
 
 
 def _mixes_line_ends(sample: Sample, codec: str | None, *, is_json: bool) -> bool:
+    """Return whether the sample of a UTF-8 CSV file has mixed line endings. Other files give False."""
     return not is_json and codec in (None, UTF_8) and mixes_line_ends(sample)
 
 

@@ -77,11 +77,13 @@ def _check(column: Column) -> str:
 
 
 def _item(column: Column, as_text: bool) -> str:
+    """Return a column's select item. With `as_text`, the types that Parquet would change are cast to text."""
     name = quote_identifier(column.name)
     return f"CAST({name} AS {with_texts(column.type, _CHANGED)}) AS {name}" if as_text else name
 
 
 def _notice(name: str) -> Notice:
+    """Return the notice that a column is written as text because Parquet would change its values."""
     return Notice(
         f'column "{name}" is written as text',
         sqlstate="01000",

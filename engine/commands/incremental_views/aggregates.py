@@ -52,7 +52,7 @@ class AggregateRewriter:
         self._has_unique_values = has_unique_values
 
     def rewrite(self, call: Node) -> str:
-        """Return the SQL for the value of a resolved aggregate call."""
+        """Return the SQL that computes an aggregate call from a view's stored rows, and record what it needs."""
         filters = []
         if call["filter"] and (condition := self._builder.over_keys(call["filter"])):
             call, filters = call | {"filter": None}, [self._parser.sql(condition)]
@@ -70,11 +70,13 @@ class AggregateRewriter:
         return f"CAST({sql or self._from_values(call, filters)} AS {self._select.type_of(call)})"
 
     def _from_keys(self, call: Node, filters: Sequence[str]) -> str | None:
+        """Return SQL that computes min, max or a DISTINCT aggregate from the grouping keys alone, or None."""
         ignores_copies = call["distinct"] or (function_name(call) in ("min", "max") and _is_plain(call))
         found = self._builder.over_keys(call) if ignores_copies and not call["filter"] else None
         return None if found is None else _filtered(self._parser.sql(found), filters)
 
     def _from_totals(self, call: Node, filters: Sequence[str]) -> str | None:
+        """Return SQL that computes an aggregate from stored counts, sums and extremes, or None if it cannot."""
         name, parser = function_name(call), self._parser
         if not _is_plain(call) or name not in {*BY_VALUE, *MEANS} or name.startswith("bit_"):
             return None
@@ -95,6 +97,7 @@ class AggregateRewriter:
         return f"CASE WHEN {count} > 0 THEN {sql} END"
 
     def _total(self, function: str, value: Node, filters: Sequence[str]) -> str:
+        """Have the count, sum, min or max of a value stored per group, and return the SQL that combines it."""
         self.parts.add(0)
         if function == "count" and literal(value, "INTEGER"):
             return _filtered(f"sum(CASE WHEN {GROUPS}.part = 0 THEN {GROUPS}.n END)", filters)
@@ -105,10 +108,14 @@ class AggregateRewriter:
         return self._merged(Aggregate(function, argument.name, kind), filters)
 
     def _merged(self, aggregate: Aggregate, filters: Sequence[str]) -> str:
+        """Have a partial aggregate stored, and return the SQL call that merges its values under `filters`."""
         return _filtered(aggregate.merged(f"{GROUPS}.{self._builder.aggregate(aggregate)}"), filters)
 
     def _from_state(self, call: Node, filters: Sequence[str]) -> str | None:
-        """Return the SQL for the combined state, or None if there is none of a bounded size."""
+        """Have an aggregate's DuckDB state stored, and return the SQL that combines the stored states.
+
+        Return None if the call has no state of a bounded size.
+        """
         name, parser = function_name(call), self._parser
         if not _is_plain(call) or name not in {*BY_STATE, *BY_VALUE} - HOLISTIC or obstacle(arguments(call)):
             return None
@@ -143,6 +150,10 @@ class AggregateRewriter:
         return None
 
     def _from_values(self, call: Node, filters: Sequence[str]) -> str:
+        """Have a count stored for each of an aggregate's input values, and return the SQL that aggregates them.
+
+        Raises NotSupportedError for a list or string aggregate without ORDER BY or DISTINCT.
+        """
         parser, condition, orders = self._parser, call["filter"], call["order_bys"]["orders"]
         if function_name(call) in _LISTING and not (orders or call["distinct"]):
             raise refusal(
@@ -236,6 +247,7 @@ class AggregateRewriter:
         return literal(given[-1], "NUMERIC")
 
     def _window(self, sql: str) -> str:
+        """Register a window expression to compute before grouping, and return the name of its column."""
         return f"{GROUPS}.{self.windows.setdefault(sql, f'w{len(self.windows)}')}"
 
     def _where(self, condition: Node | None, value: Node) -> Node:
@@ -257,4 +269,5 @@ def _is_plain(call: Node) -> bool:
 
 
 def _filtered(call: str, filters: Sequence[str]) -> str:
+    """Return an aggregate call with a FILTER clause of all these conditions, or unchanged without any."""
     return f"{call} FILTER ({all_of(filters)})" if filters else call

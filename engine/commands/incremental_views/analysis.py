@@ -100,6 +100,7 @@ def match(
 
 @contextmanager
 def _parser(gateway: Gateway, settings: Settings, parameters: Parameters = None) -> Iterator[Parser]:
+    """Yield a parser and binder of queries on an internal DuckDB connection that has these settings."""
     with gateway.internal_connection(about_rows=False) as connection:
         set_deviating(connection, settings, deviating(connection))
         yield Parser(connection, parameters)
@@ -121,7 +122,10 @@ class _CoreFinder:
         self._has_unique_rows = has_unique_rows
 
     def store_groups(self, select: Node, is_nested: bool) -> Node | None:
-        """Give a core to a SELECT that reduces the rows of tables. Aggregating them on every read is refused."""
+        """Rewrite an innermost grouped or DISTINCT SELECT of tables to read a new core; return None for others.
+
+        If it cannot have a core, it is refused rather than aggregated on every read.
+        """
         below = [*_selects_below(select)]
         if not _reduces(select) or any(map(_reduces, below)) or not any(map(_reads_table, [select, *below])):
             return None
@@ -130,7 +134,7 @@ class _CoreFinder:
         )
 
     def store_rows(self, select: Node, is_nested: bool) -> Node | None:
-        """Give a core to a SELECT if it can have one."""
+        """Rewrite a SELECT to read a new core. If it cannot have one, record the reason and return None."""
         try:
             return self._rewrite(
                 select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
@@ -170,6 +174,7 @@ class _CoreFinder:
         return tuple(cores.values())
 
     def _rewrite(self, select: Node, flat: FlatSelect, given: Core | None) -> Node:
+        """Return a SELECT rewritten to read the stored rows of the `given` core or a new one, and record the core."""
         builder = CoreBuilder(flat, given, is_utc=self._is_utc)
         rewritten, core = SelectRewriter(select, builder, has_unique_rows=self._has_unique_rows).rewrite(
             self._gateway
@@ -201,8 +206,10 @@ def _selects_below(select: Node) -> Iterator[Node]:
 
 
 def _reduces(select: Node) -> bool:
+    """Return whether a SELECT groups, aggregates or has a plain DISTINCT."""
     return is_grouped(select) or any(one.get("distinct_on_targets") == [] for one in select["modifiers"])
 
 
 def _reads_table(select: Node) -> bool:
+    """Return whether a SELECT's FROM clause names a table."""
     return any(one.get("type") == "BASE_TABLE" for one in nodes(select["from_table"]))

@@ -97,14 +97,14 @@ class CoreBuilder:
         return None if has_columns(found) else found
 
     def argument(self, expression: Node) -> Input:
-        """Return the input that gives an expression to aggregates."""
+        """Return the stored input for an aggregate's argument, adding it if the expression is new."""
         wanted = signature(expression)
         if (found := next((one for one in self._arguments if one.signature == wanted), None)) is None:
             self._arguments.append(found := self._input(f"a{len(self._arguments)}", expression))
         return found
 
     def aggregate(self, wanted: Aggregate) -> str:
-        """Return the column that stores a partial aggregate."""
+        """Return the name of the column that stores a partial aggregate, adding it if it is new."""
         if wanted not in self._aggregates:
             self._check_may_add()
             self._aggregates.append(wanted)
@@ -146,10 +146,12 @@ class CoreBuilder:
         )
 
     def _qualified_key(self, expression: Node) -> str | None:
+        """Return the qualified name of the key column that stores an expression, or None if none does."""
         key = self.find_key(expression)
         return key and f"{GROUPS}.{key}"
 
     def _is_stored(self, condition: Node) -> bool:
+        """Return whether a condition filters the rows before they are stored, rather than when they are read."""
         return (
             condition_signature(condition) in self._core.condition_signatures
             if self._core
@@ -157,10 +159,12 @@ class CoreBuilder:
         )
 
     def _check_may_add(self) -> None:
+        """Raise NotSupportedError if the builder matches an existing core, which cannot store more values."""
         if self._core is not None:
             raise refusal("a value that it does not store")
 
     def _input(self, name: str, expression: Node) -> Input:
+        """Register an expression as a named input of a new core, and return it. Refuse one that cannot be stored."""
         self._check_may_add()
         if found := obstacle(expression):
             raise refusal(f"{found} in GROUP BY or inside an aggregate")
@@ -180,6 +184,7 @@ class CoreBuilder:
                 return
 
     def _all_of(self, conditions: Sequence[Node]) -> str:
+        """Return parsed conditions as one SQL condition, joined by AND."""
         return all_of([*map(self.select.parser.sql, conditions)])
 
     def _join_of(self, condition: Node) -> str | None:
@@ -189,6 +194,7 @@ class CoreBuilder:
         return aliases[-1] if aliases[1:] and aliases[-1] not in self.select.left_joins else None
 
     def _sources(self, gateway: Gateway) -> Iterator[Source]:
+        """Yield each table that a core joins, with its used columns and join condition, if it can be captured."""
         select = self.select
         every = nodes([*self._expressions.values(), self._conditions, *select.left_joins.values()])
         used = {
@@ -227,6 +233,7 @@ class CoreBuilder:
         return any(map(self._may_have_zone, nodes(replaced(expressions, without_local_time))))
 
     def _may_have_zone(self, node: Node) -> bool:
+        """Return whether an expression node may have a type with a time zone. In doubt, return True."""
         if node.get("class") == "TYPE":
             return node["type_name"].upper() not in TYPES or node["type_name"].upper().endswith("TZ")
         name = function_name(node)
@@ -240,6 +247,11 @@ class CoreBuilder:
 
 
 def _check_can_capture(gateway: Gateway, table: Table, columns: Sequence[Column]) -> None:
+    """Refuse an incremental view over columns whose changes cannot be captured.
+
+    These are generated, VARIANT or reserved columns, text in a table with a collation, and tables with aggregate
+    states.
+    """
     described = described_columns(gateway, table)
     for column in columns:
         if column.name in described.generated:

@@ -49,7 +49,7 @@ class Aggregate:
 
     @property
     def is_invertible(self) -> bool:
-        """This says whether a row can be taken out again. A floating-point sum would keep the rounding errors."""
+        """Return whether a row can be subtracted again. A floating-point sum would keep the rounding errors."""
         return self.is_bound or self.function == "count" or (self.function == "sum" and self.type != "DOUBLE")
 
     def merged(self, column: str) -> str:
@@ -92,34 +92,34 @@ class Core:
 
     @property
     def slot(self) -> str:
-        """This name stands for its rows in a query."""
+        """Return the unguessable placeholder that stands for the core's rows in a rewritten query."""
         return _SLOT_PREFIX + digest(self)
 
     @property
     def values(self) -> list[Input]:
-        """These are the inputs of all value sets."""
+        """Return the inputs of all value sets: the expressions whose distinct values the core counts."""
         return [one for value_set in self.value_sets for one in value_set]
 
     @property
     def identity(self) -> list[Column]:
-        """These columns tell its rows apart."""
+        """Return the columns that identify a stored row: the keys, `part` and the counted values."""
         keys, values = ([Column(one.name, one.type) for one in inputs] for inputs in (self.keys, self.values))
         return [*keys, Column("part", "INTEGER"), *values]
 
     @property
     def columns(self) -> list[Column]:
-        """These are all columns of its rows."""
+        """Return all columns of the stored rows: their identity, the row count `n` and the aggregates."""
         aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.aggregates))
         return [*self.identity, Column("n", "BIGINT"), *aggregates]
 
     @property
     def may_be_dirty(self) -> bool:
-        """This says whether a group may have to be computed from the tables again."""
+        """Return whether removing a row may force a group to be computed from the tables again, as for min."""
         return not all(one.is_invertible for one in self.aggregates)
 
     @property
     def has_states(self) -> bool:
-        """This says whether it stores aggregate states, whose layout depends on DuckDB's version."""
+        """Return whether the core stores aggregate states, whose layout depends on DuckDB's version."""
         return any(one.function == "state" for one in self.aggregates)
 
 
@@ -144,12 +144,12 @@ class ViewDefinition:
 
 
 def filled(sql: str, queries: Mapping[str, str]) -> str:
-    """Put a query into the place of each slot."""
+    """Return the SQL with each core's placeholder replaced by its query, in parentheses."""
     for slot, query in queries.items():
         sql = sql.replace(slot, f"({query})")
     return sql
 
 
 def null_row(columns: Sequence[Column]) -> str:
-    """Return a query with these columns, for binding."""
+    """Return a SELECT of one row of typed NULLs with these columns, for binding."""
     return f"SELECT {', '.join(f'CAST(NULL AS {one.type}) AS {one.name}' for one in columns)}"

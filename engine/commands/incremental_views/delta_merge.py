@@ -66,24 +66,29 @@ class DeltaMerge:
         )
 
     def compacted(self) -> str:
-        """Return a query for the rows that have deltas. Its `id` names the rows of state and deltas that it has
-        used."""
+        """Return a query for the new values of the stored rows that have deltas.
+
+        Its `id` column names the rows of the state and of the deltas that it has used.
+        """
         changed = self._current(f"FROM {_CHANGES}", self._probed("SEMI"), is_guarded=False)
         return self._with_delta_ids(self._with_changes(f"FROM ({changed})"))
 
     def recomputed(self) -> str:
-        """Return a query like `compacted` for all rows, which does not read the state."""
+        """Return a query that computes all of a core's rows from its tables, plus the ids of all deltas."""
         return self._with_delta_ids(f"SELECT {_NO_ID}, * FROM ({computed(self.core)})")
 
     def _with_delta_ids(self, groups: str) -> str:
+        """Extend a query of groups with one row for each distinct delta id, whose other columns are NULL."""
         ids = " UNION ALL ".join(f"SELECT {DELTA_ID} AS id FROM {name}" for name in self.deltas.values())
         nulls = ", NULL" * len(self.core.columns)
         return f"FROM ({groups}) UNION ALL SELECT id{nulls} FROM (SELECT DISTINCT id FROM ({ids}))"
 
     def _with_changes(self, query: str) -> str:
+        """Prefix a query with a materialized CTE of the deltas' changes to each group."""
         return f"WITH {_CHANGES} AS MATERIALIZED ({self._changes()}) FROM ({query})"
 
     def _probed(self, join: str) -> str:
+        """Return a subquery of the state's rows that the deltas change (SEMI) or leave alone (ANTI)."""
         return f"(SELECT old.* FROM {self.state} AS old {join} JOIN {_CHANGES} AS new ON {_same(self.core.identity)})"
 
     def _changes(self) -> str:
@@ -112,6 +117,7 @@ class DeltaMerge:
         )
 
     def _delta(self, source: Source) -> str:
+        """Return the SQL relation of a table's deltas, without those that cancel out if `is_netted`."""
         name = self.deltas[source.table.key]
         return _netted(source, name) if self.is_netted else name
 
@@ -146,6 +152,7 @@ class DeltaMerge:
         )
 
     def _merged(self, changes: str, state: str) -> str:
+        """Return a query that adds changes to a state by group, marking groups to recompute as `is_dirty`."""
         core, losing = self.core, _losing(self.core)
         rows = f"SELECT {_NO_ID}, * FROM ({changes}) UNION ALL SELECT *{', NULL' * len(losing)} FROM {state}"
         tests = {"min": "min(lost{0}) <= min(parts.s{0})", "max": "max(lost{0}) >= max(parts.s{0})"}
@@ -221,8 +228,10 @@ def _losing(core: Core) -> list[tuple[int, Aggregate]]:
 
 
 def _names(columns: Iterable[Column | Input]) -> str:
+    """Return the columns' names, unquoted and separated by commas."""
     return ", ".join(one.name for one in columns)
 
 
 def _same(columns: Iterable[Column | Input]) -> str:
+    """Return a join condition that these columns are equal in `old` and `new`, with NULL equal to NULL."""
     return all_of([f"old.{one.name} IS NOT DISTINCT FROM new.{one.name}" for one in columns])

@@ -71,10 +71,12 @@ class LoadStream:
         self._thread.join()
 
     def _cut_off(self) -> None:
+        """Close the queue of batches, so that the statement fails instead of seeing a complete stream."""
         self._is_cut_off = True
         self._batches.close()
 
     def _read(self, first: pa.RecordBatchReader) -> Iterator[pa.RecordBatch]:
+        """Signal that reading has begun and yield the batches. Raises QueryCanceledError if cut off."""
         self._is_started.set()
         yield from first
         yield from self._batches
@@ -84,6 +86,7 @@ class LoadStream:
     def _run(
         self, context: Context, execute: Callable[[pa.RecordBatchReader], Result], rows: pa.RecordBatchReader
     ) -> None:
+        """Run the statement in the load's thread, and store its row count or error for `finish`."""
         context.connections.on_interrupt.add(self._cut_off)
         try:
             self._count.set_result(execute(rows).rowcount)

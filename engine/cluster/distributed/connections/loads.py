@@ -62,6 +62,7 @@ def load(
 
 @contextmanager
 def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Sequence[GroupSession]]:
+    """Yield the groups' sessions, ready for input rows. On an error, discard the rows already sent."""
     receivers = [sessions.open_group(group) for group in groups]
     try:
         _send(receivers, None)
@@ -77,10 +78,12 @@ def _receiving(sessions: GroupSessions, groups: Sequence[str]) -> Iterator[Seque
 
 
 def _parts(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    """Split Arrow batches into parts without view types that fit a connection's flow control window."""
     return (part for batch in batches for part in parts(without_views(batch), _PART_BYTES))
 
 
 def _send(receivers: Sequence[GroupSession], part: pa.RecordBatch | None) -> None:
+    """Send a batch of input rows to each group's session. None discards the rows sent so far."""
     for session in receivers:
         interruption.check()
         session.hand_in(part)

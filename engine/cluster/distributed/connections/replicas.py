@@ -163,6 +163,7 @@ def _cannot_read(error: Error) -> bool:
 def _sessions_on_node(
     context: Context, sessions: GroupSessions, node: str, level: Consistency
 ) -> GroupSessions:
+    """Return the group sessions on `node`, set to this consistency level and the client's max_staleness."""
     node_sessions = sessions.at(node)
     staleness = f"{round(context.reads.max_staleness_s * 1000)}ms"
     for name, value in (("consistency", level.value), ("max_staleness", staleness)):

@@ -46,7 +46,7 @@ _BUSY_S, _AGAIN_S = 5.0, 0.002
 
 
 def drive_blocking(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
-    """Run `drive` in this thread, with a blocking `internal_connection` function."""
+    """Run a protocol to its end in this thread and return its result. `asking` performs each step."""
 
     def ask_here(wanted: Asked) -> Task[object]:
         yield BLOCKING
@@ -56,8 +56,10 @@ def drive_blocking(steps: Generator[Asked, Any, Answered], asking: Callable[[Ask
 
 
 def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[object]]) -> Task[Answered]:
-    """Run a protocol to its end, performing each step with `internal_connection` (`perform_step` or a wrapper). Raises
-    errors.Error."""
+    """Run a commit or snapshot protocol to its end, and return its result. Raises errors.Error.
+
+    `asking` (`perform_step` or a wrapper) performs each step, whose answer or error goes back to the protocol.
+    """
     try:
         wanted = next(steps)
         while True:
@@ -78,7 +80,10 @@ def drive(steps: Generator[Any, Any, Answered], asking: Callable[[Any], Task[obj
 
 
 def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
-    """Perform any step but `Hold` in a group, and return the group's answer. Raises errors.Error."""
+    """Send one step of a commit or snapshot protocol to its group, and return the group's answer.
+
+    `PauseCommits` is left to the caller. Raises errors.Error.
+    """
     match wanted:
         case RecordDecision(group, name):
             yield from sessions.submit(group, node_requests.Execute(_DECISION, [name, True]))
@@ -103,6 +108,10 @@ def perform_step(sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
 
 
 def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared) -> Task[bool]:
+    """Commit or roll back a prepared transaction in a group. Return False if it has already ended.
+
+    Raises LockTimeoutError if another session takes too long to end it.
+    """
     retry = Retry(_BUSY_S, _AGAIN_S)
     with _outside_transaction(sessions, group) as free:
         while True:

@@ -45,9 +45,9 @@ _MADE_BY = f"""
 def fetch_table_ddl(
     sessions: GroupSessions, group: str, table: Table, *, is_new: bool = False
 ) -> tuple[str, ...]:
-    """Fetch the DDL that recreates a table without rows, for `DistributedTable.fetch_table_ddl`. Raises errors.Error.
+    """Fetch from a group the DDL that recreates a table without rows, or () if it has no such table.
 
-    `is_new` skips the search for indexes and comments, which takes longer than creating the table.
+    `is_new` skips the search for indexes and comments, which takes longer than creating the table. Raises errors.Error.
     """
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     found = sessions.execute(
@@ -70,14 +70,16 @@ def fetch_table_ddl(
 
 
 def _call(sessions: GroupSessions, group: str, call: str, table: Table) -> Any:
+    """Send a read-only call about a table to a group's participant, and return the decoded answer."""
     answer = complete(sessions.value(group, Call(encoded(call, table.key)), is_harmless=True))
     return decoded(answer)[0]
 
 
 def refresh(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> DistributedTable:
-    """Update a table in the catalog from its first group. Its pending change, if any, must be in all groups.
+    """Copy a table's definition from its first group into the catalog, and return the new entry.
 
-    The caller holds the write lock. Raises errors.Error.
+    This ends its pending change, which all groups must have applied. The caller holds the write lock. Raises
+    errors.Error.
     """
     sql, group = "" if one.change is None else one.change.sql, one.groups[0]
     alteration = parse_alter(sql)

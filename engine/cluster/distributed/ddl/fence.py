@@ -69,9 +69,9 @@ def _adds_unique(table: Table, statement: Statement) -> bool:
 
 @contextmanager
 def fenced(context: Context, statement: Statement, tables: Sequence[DistributedTable]) -> Iterator[None]:
-    """Fence `tables` (from `fenced_tables`) during DDL.
+    """Lock `tables` in their groups during DDL, and bump their versions so that stale writes are rejected.
 
-    If there are any, a transaction block must be open. Raises errors.Error.
+    If there are any tables, a transaction block must be open. Raises errors.Error.
     """
     gateway, transactions, sessions = context.gateway, context.connections.transactions, sessions_of(context)
     if not tables:

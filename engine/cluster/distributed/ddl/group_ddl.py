@@ -74,6 +74,10 @@ class DistributedDdl:
 
     @contextmanager
     def locked(self) -> Iterator[None]:
+        """Hold the DDL locks here and in the groups while the statement runs, and keep the groups in step.
+
+        They get the macros that it calls beforehand, and drop its tables or update its macro afterwards.
+        """
         context, statement = self._context, self._statement
         with ddl_in_groups(context, statement, self._groups):
             if statement.kind is StatementKind.DROP and statement.object_kind in (
@@ -93,6 +97,7 @@ class DistributedDdl:
                 yield
 
     def alter(self, table: Table, sql: str) -> None:
+        """Apply DDL to a table in all its groups or in none, and update the catalog."""
         gateway = self._gateway
         schema_changes.alter(
             gateway, self._sessions, gateway.catalog.grouped[table.key], inline_user_types(gateway, sql)
@@ -112,6 +117,7 @@ class DistributedDdl:
 
     @contextmanager
     def _changing_macro(self, tables: Sequence[DistributedTable]) -> Iterator[None]:
+        """Wrap DDL on a macro: mark its tables as changing, and afterwards update it in their groups."""
         gateway, sql = self._gateway, self._statement.text
         schema, name = gateway.schema_and_name(self._statement.target or ("",))
         if self._statement.kind is not StatementKind.DROP:

@@ -120,6 +120,7 @@ def update_macro(
 
 
 def _create(gateway: Gateway, sessions: GroupSessions, group: str, macro: Definition) -> None:
+    """Create or replace a macro in a group, creating its schema there if necessary."""
     schema, (_, _, end) = quote_identifier(macro.schema), find_target(macro.sql) or ((), 0, 0)
     sql = f"CREATE OR REPLACE MACRO {schema}.{quote_identifier(macro.name)}{macro.sql[end:]}"
     for text in (f"CREATE SCHEMA IF NOT EXISTS {schema}", inline_user_types(gateway, sql)):

@@ -52,7 +52,10 @@ _STEP_S = 0.02
 
 
 def alter(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, sql: str) -> None:
-    """Run steps 2 to 4 of a schema change. The caller holds the write lock. Raises errors.Error."""
+    """Record a schema change as pending, apply it in all of the table's groups, and update the catalog.
+
+    If one group refuses, it is undone in the others. The caller holds the write lock. Raises errors.Error.
+    """
     pending = replace(one, change=DistributedDdl(sql, _inverse(one.table, sql)))
     record(gateway, [pending])
     crashpoints.reach("ddl-recorded")
@@ -115,6 +118,7 @@ def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list
 def _unsettled(
     gateway: Gateway, tables: list[DistributedTable], *, has_locks: bool
 ) -> DistributedTable | None:
+    """Return the first table with a pending schema change or an outdated view to wait for, or None."""
     def is_changing(one: DistributedTable) -> bool:
         return one.change is not None and not (has_locks and _is_compatible(one.change))
 
@@ -157,7 +161,7 @@ def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
 def _finish(
     gateway: Gateway, sessions: GroupSessions, one: DistributedTable, *, is_new: bool
 ) -> Error | None:
-    """Continue a pending change at step 3.
+    """Apply a table's pending change in the remaining groups, update the catalog, and return None.
 
     If a group refuses, undo the change and return its error. `is_new` means that no group has applied it yet.
     """
@@ -242,6 +246,7 @@ def _is_lost(error: Error) -> bool:
 
 
 def _unfinished(group: str, error: Error) -> OperationalError:
+    """Return the error for a schema change that is committed but that a group has not applied yet."""
     return OperationalError(
         f'the schema change is committed, but replication group "{group}" could not apply it yet',
         sqlstate="40003",
@@ -252,6 +257,7 @@ def _unfinished(group: str, error: Error) -> OperationalError:
 
 
 def _blocks_ddl_error(one: DistributedTable) -> SerializationError:
+    """Return the serialization error that aborts a transaction for which a schema change is waiting."""
     return SerializationError(
         f'transaction aborted: a schema change of table "{one.table.name}" is waiting for it',
         hint="Retry the transaction.",
@@ -259,6 +265,7 @@ def _blocks_ddl_error(one: DistributedTable) -> SerializationError:
 
 
 def _pending_change_error(one: DistributedTable) -> OperationalError:
+    """Return the retryable error for a statement that timed out waiting for a table's schema change."""
     name = one.table.name
     return OperationalError(
         f'a schema change of table "{name}" has not been applied in all replication groups yet',

@@ -102,6 +102,7 @@ def create(context: Context, statement: Statement, parameters: Parameters) -> Re
 
 
 def _check(made: CreateTable, groups: Sequence[str]) -> None:
+    """Reject a new distributed table that repeats a group, has fewer shards than groups or is temporary."""
     position = made.clause.position
     if len(set(groups)) < len(groups):
         raise ProgrammingError(
@@ -181,6 +182,7 @@ def _build(
 
 
 def _make_in(sessions: GroupSessions, group: str, table: Table, definition: str) -> None:
+    """Create a table in one group, replacing any leftover, along with its schema and `group_decisions`."""
     target = user_table(table)
     for sql in (
         DECISIONS,

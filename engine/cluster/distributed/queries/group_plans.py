@@ -77,7 +77,7 @@ class GroupPlan:
 
 
 def _bound_plans(_gateway: Gateway) -> BoundedCache[Hashable, tuple[tuple[int, ...], Plan]]:
-    """A database caches its bound plans, each with the size classes of its tables."""
+    """Create a database's cache of bound plans, which stores each with the size classes of its tables."""
     return BoundedCache(CAPACITY)
 
 
@@ -99,6 +99,7 @@ def plan_distributed(
 
 
 def _exports_states(planned: GroupPlan) -> bool:
+    """Return whether a bound plan sends DuckDB's aggregate states (EXPORT_STATE) between nodes."""
     pieces = (piece for fragment in planned.plan.all_fragments() for piece in fragment.pieces)
     return planned.plan.is_bound and any(isinstance(one, str) and "EXPORT_STATE" in one for one in pieces)
 
@@ -117,6 +118,7 @@ def _plan(
     *,
     is_explained: bool,
 ) -> GroupPlan:
+    """Plan a query with groups as shards, reusing a cached plan while its tables keep their size classes."""
     groups, known = groups_for(tables), context.gateway.shared(_bound_plans)
     key = None if is_explained else _key(context, tables, sql, parameters)
     sizes, plan = known.get(key, ((), None))
@@ -175,6 +177,7 @@ def plan_gather(
 
 
 def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Parameters) -> Sources:
+    """Return the fallback planner's input: each SQL text that a query reaches with its scans, and a catalog."""
     catalog, sources = planner_catalog(context.gateway.catalog, groups), []
     texts = list(texts_reached(context, number_parameters(sql), expands=True))
     # A computed name may mean any table. Rather than copy all, take those whose names occur: others fail if read.
@@ -194,6 +197,7 @@ def _sources(context: Context, groups: Sequence[str], sql: str, parameters: Para
 
 
 def _is_shared(context: Context, tables: Sequence[DistributedTable]) -> bool:
+    """Return whether the session may use the shared plan caches for a query on these tables."""
     # A plan's placements index the groups of its tables, which may have moved since they were resolved.
     return (
         context.plans_are_shared and not context.temporaries and context.gateway.catalog.has_grouped(tables)
@@ -215,6 +219,7 @@ def _key(context: Context, tables: Sequence[DistributedTable], sql: str, paramet
 
 
 def _tables_of(plan: Plan) -> list[Table]:
+    """Return the table of each table reference in a plan."""
     return [route.table for route in plan.routes]
 
 
@@ -240,6 +245,7 @@ def known_keys(context: Context, table: Table, sql: str) -> tuple[PinnedRows, Se
 
 
 def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: Sequence[str]) -> GroupPlan:
+    """Wrap a plan with its groups, whether it reads local data, and its cached fragment schemas."""
     forms = sessions.forms.of(plan, context.gateway.settings_version)
     return GroupPlan(plan, groups, _reads_here(groups, plan), forms)
 
@@ -250,4 +256,5 @@ def _is_here(groups: Sequence[str], table: Table) -> bool:
 
 
 def _reads_here(groups: Sequence[str], plan: Plan) -> bool:
+    """Return whether a plan reads local tables or other data that is not in the groups."""
     return plan.reads_more or any(_is_here(groups, route.table) for route in plan.routes)

@@ -100,6 +100,7 @@ class MovedRows:
         )
 
     def _group(self, fragment: Fragment, shard: int) -> str:
+        """Return the group that runs a fragment for one shard, or "" for the local database."""
         return self._planned.group_of(fragment.place(shard))
 
     def _move(self, move: Move, readers: dict[int, str]) -> None:
@@ -132,9 +133,11 @@ class MovedRows:
             self._move_between_groups(move, columns, making, readers, sources)
 
     def _hints_of(self, move: Move) -> Hint:
+        """Return the hints for the statement that stores an exchange's rows, marking a broadcast as such."""
         return self._hints | Hint.BROADCAST if move.kind.copies else self._hints
 
     def _materialize(self, move: Move, create: str, group: str, shard: int) -> None:
+        """Store a fragment's rows in a temporary table of the group that computes them, moving nothing."""
         sql = f"{create} {self.text(move.source, shard)}"
         with self.profiled(group, self._hints, counted_run()) as hints, work(move.source.name, shard) as done:
             made = self._sessions.reader(group).execute(group, sql, hints=hints)
@@ -148,6 +151,7 @@ class MovedRows:
             self._sessions.reader(group).drop(group, table)
 
     def _form(self, fragment: Fragment) -> FragmentSchema:
+        """Return a fragment's columns and transfer format, describing it locally on first use."""
         if fragment.name not in self._forms:
             with self._context.connections.reader(None) as connection:
                 self._forms[fragment.name] = describe_fragment(
@@ -246,4 +250,5 @@ def _numbered(table: Table, place: int) -> str:
 
 
 def _name(table: Table) -> str:
+    """Return a table's name in SQL, or that of its numbered view if the plan reads its `rowid`."""
     return numbered_view(table) if table.columns[-1] is ROWID else user_table(table)

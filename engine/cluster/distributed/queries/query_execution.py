@@ -222,7 +222,7 @@ def _client_error(error: Error) -> Error:
 def run_plan(
     context: Context, sessions: GroupSessions, planned: GroupPlan, sql: str, parameters: Parameters
 ) -> Result:
-    """Run a query by its plan. Raises errors.Error."""
+    """Run a planned query in its one group, or else on a snapshot of all that it reads. Raises errors.Error."""
     plan = planned.plan
     context.execution.plan, context.execution.tier = plan, plan.tier
     if plan.tier is Tier.ROUTE and plan.shard is not None:
@@ -269,6 +269,10 @@ def _start(
     read_by: GroupSessions,
     substitutes: Mapping[str, str],
 ) -> Result:
+    """Start a plan's fragments in the groups and its merge SQL here, and return the streaming result.
+
+    `substitutes` are text replacements for the merge SQL.
+    """
     for old, new in substitutes.items():
         merge = tuple(one.replace(old, new) if isinstance(one, str) else one for one in planned.plan.merge)
         planned = replace(planned, plan=replace(planned.plan, merge=merge))

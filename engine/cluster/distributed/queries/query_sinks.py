@@ -45,6 +45,7 @@ def run_fed(context: Context, statement: Statement, parameters: Parameters) -> R
 
 
 def _copy(statement: Statement, parameters: Parameters) -> SplitStatement | None:
+    """Split COPY … TO into its query and a COPY of that query's rows. Return None if it cannot be parsed."""
     parts = statement.numbered.copy_to
     if parts is None:
         return None

@@ -77,7 +77,7 @@ def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
 
 
 def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
-    """Return whether DML must be rewritten by `localized`."""
+    """Return whether DML reads remote rows that `localized` must fetch before it can run."""
     if not context.gateway.catalog.grouped or statement.kind in (
         StatementKind.TRUNCATE,
         StatementKind.COPY_FROM,
@@ -170,6 +170,7 @@ def localized(
 
 
 def _is_one_query(kind: StatementKind, text: str) -> bool:
+    """Return whether a statement is an INSERT that has no subquery after its source query."""
     parts = parse_insert(text) if kind is StatementKind.INSERT else None
     return parts is not None and not _subqueries(parts.tail)
 
@@ -216,7 +217,7 @@ class _Rewrite:
         return with_row_numbers(text, remote, context.connections.transactions.numbered, context.temporaries)
 
     def source(self, text: str) -> str:
-        """Fetch the rows that an INSERT inserts."""
+        """Fetch the rows of an INSERT's query if it is remote, and return the INSERT rewritten to read them."""
         context, parts = self._context, parse_insert(text)
         if parts is None or not is_remote(context, parts.query, self._target):
             return text
@@ -232,7 +233,7 @@ class _Rewrite:
         return f"{text[start : parts.body_start]} {'BY NAME' * parts.by_name} {listed} {source} {text[end:]}"
 
     def subqueries(self, text: str) -> str:
-        """Fetch the outermost subqueries that need neither a column nor a CTE from outside."""
+        """Return the SQL with its outermost self-contained remote subqueries replaced by fetched copies."""
         tables = _relation_starts(text)
         placed = self._context.gateway.placed
         analysis = None if self._target is None or self._context.is_secured else analyse(text, placed)
@@ -248,7 +249,7 @@ class _Rewrite:
         return text
 
     def tables(self, text: str) -> str:
-        """Fetch the distributed tables that are left, and the views that read some."""
+        """Return the SQL with its remaining distributed tables, and views of them, replaced by fetched copies."""
         context, stored = self._context, dict[str, str]()
         analysis = analyse(text, context.gateway.placed, must=True) if is_remote(context, text) else None
         if analysis is None:
@@ -279,7 +280,10 @@ class _Rewrite:
         return text
 
     def joined(self, text: str) -> str:
-        """Fetch the rows that have a match, if a write joins one relation and ignores its other rows."""
+        """Return DML with the one remote relation that it joins replaced by a copy of its matching rows.
+
+        The text is unchanged if the write needs the other rows too, or its condition cannot be evaluated twice.
+        """
         context, parts = self._context, parse_dml(text)
         if parts is None or parts.source is None or parts.source.offset is None or parts.condition is None:
             return text
@@ -303,6 +307,7 @@ class _Rewrite:
         return f"{text[:start]}{self._stored(query)} AS {alias}{text[start + len(source) :]}"
 
     def _binds(self, query: str) -> bool:
+        """Return whether DuckDB can bind a query on its own, without the statement around it."""
         with self._context.binder.given(self._parameters) as binder:
             return binder.describe(query) is not None
 
@@ -345,4 +350,5 @@ def _relation_starts(text: str) -> set[int]:
 
 
 def _new_name() -> str:
+    """Return a unique name for a temporary relation of fetched rows."""
     return f"duckraft fetched {uuid.uuid4().hex}"

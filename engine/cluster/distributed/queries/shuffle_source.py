@@ -42,6 +42,7 @@ def offer(result: Result, directory: Path, *, is_partitioned: bool) -> ShuffleOu
 
 
 def _partitioned(batches: Iterable[pa.RecordBatch]) -> Iterator[tuple[int, pa.RecordBatch]]:
+    """Split batches by the partition number in their last column, and yield (partition, rows without it)."""
     for batch in batches:
         last = batch.num_columns - 1
         numbers = batch.column(last).to_numpy().astype("uint16")  # numpy sorts wider integers by comparison.

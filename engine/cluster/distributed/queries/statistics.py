@@ -84,6 +84,7 @@ class GroupStatistics(Samples):
         return self._sizes(table, shard)[1]
 
     def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
+        """Return the estimated (rows, bytes) of a table in one group, or in total if the table is local."""
         place = 0 if table.is_reference else table.placements[shard]
         if place == len(self._groups):
             here = self._gateway.catalog.tables[table.key]
@@ -94,6 +95,7 @@ class GroupStatistics(Samples):
         return self._known.of(self._sessions, self._groups[place], self._version).get(table.key, (0, 0))
 
     def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
+        """Run a sampling query on each shard, and return its (rows seen, rows found), or None on an error."""
         if table.placements == (len(self._groups),):
             return self._ask_gateway([question(0, view_name(table))])
         lent = self._sessions.lend()  # Sampling is not part of the user's transaction.

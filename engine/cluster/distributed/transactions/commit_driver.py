@@ -67,6 +67,7 @@ def end_prepared_groups(context: Context, sessions: GroupSessions, name: str, *,
 
 
 def _before_end(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
+    """Get ready to commit or prepare: persist sequences, release read-only groups, and stop cancellation."""
     if sessions.changed and context.gateway.catalog.sequences and is_primary(context):
         yield BLOCKING
         context.gateway.sequences.settle()  # Make the values durable before they are visible.
@@ -78,6 +79,7 @@ def _before_end(context: Context, sessions: GroupSessions, transaction: Transact
 
 
 def _warn_of(context: Context, left: Sequence[str]) -> None:
+    """Warn the client that its commit is not yet visible in these unreachable groups, if there are any."""
     if left:
         names = ", ".join(group or "the metadata group" for group in left)
         context.notices.append(
@@ -90,7 +92,10 @@ def _warn_of(context: Context, left: Sequence[str]) -> None:
 
 
 def _ask(context: Context, sessions: GroupSessions, wanted: StepRequest) -> Task[object]:
-    """Perform a step like `perform_step`, but use the session's own transaction for the metadata group."""
+    """Perform one step of two-phase commit, and return the group's answer.
+
+    The metadata group prepares or commits in the session's own transaction.
+    """
     if wanted.group != HOME or not isinstance(wanted, Prepare | Commit):
         return (yield from perform_step(sessions, wanted))
     yield BLOCKING

@@ -48,10 +48,11 @@ def read_sessions(
     is_large: bool = False,
     is_over_views: bool = False,
 ) -> GroupSessions:
-    """Return the sessions on which a query reads `groups`: `sessions` or borrowed ones. Raises errors.Error.
+    """Take a query's snapshot of `groups`, and return the sessions that read it: `sessions` or borrowed ones.
 
     `snapshot_metadata_group` takes a snapshot of the metadata group, which is made consistent with the others.
-    `is_large` allows replicas to read (`connections/replicas.py`). `is_over_views` is passed to `lend`.
+    `is_large` allows replicas to read (`connections/replicas.py`). `is_over_views` is passed to `lend`. Raises
+    errors.Error.
     """
     snapshotters = {} if snapshot_metadata_group is None else {HOME: snapshot_metadata_group}
     if enlist_if_needed(context, sessions, groups):
@@ -169,6 +170,7 @@ def snapshot_consistently(sessions: GroupSessions, snapshotters: dict[str, Calla
 
 
 def _hold_snapshot(sessions: GroupSessions, group: str) -> None:
+    """Run HOLD SNAPSHOT in the transaction's session in a group, and record that the group holds one."""
     sessions.snapshot_groups.add(group)
     sessions.execute(group, "HOLD SNAPSHOT").close()
 
@@ -212,6 +214,10 @@ class _SnapshotDriver:
                 return found
 
     def _ask(self, wanted: StepRequest) -> Task[object]:
+        """Perform one step of the snapshot protocol, and return the group's answer.
+
+        `PauseCommits` takes the group's snapshot, records a slow answer, and returns its prepared transactions.
+        """
         if not isinstance(wanted, PauseCommits):
             return (yield from perform_step(self._holders, wanted))
         group, began_s = wanted.group, time.monotonic()
@@ -232,6 +238,7 @@ class _SnapshotDriver:
         return min(round(1000 * (PAUSE_S * (1 << hold.attempt - 1) + 3 * slow_s)), HOLD_MS_MAX)
 
     def _take_snapshot(self, group: str) -> None:
+        """Call a group's snapshot function. If it fails, prevent any retry of the protocol."""
         try:
             self._snapshotters[group]()
         except Error:
@@ -271,11 +278,13 @@ def _begin_together(
 
 
 def _repeat_savepoints(context: Context, sessions: GroupSessions, group: str) -> None:
+    """Recreate the transaction's savepoints in a group that has just joined it."""
     for name in context.connections.transactions.savepoints:
         sessions.execute(group, f"SAVEPOINT {quote_identifier(name)}").close()
 
 
 def _is_reachable(sessions: GroupSessions, group: str) -> bool:
+    """Connect to a group, and return False if it cannot accept the connection now (SQLSTATE 57P03)."""
     try:
         sessions.open(group)
     except Error as error:

@@ -125,6 +125,7 @@ def _waits(context: Context) -> dict[str, SessionWaits]:
 
 
 def _primary(gateway: Gateway) -> str | None:
+    """Return the name of the metadata group's primary node, or None if there is none or no cluster."""
     nodes = () if gateway.cluster is None else gateway.cluster.nodes()
     return next((one.name for one in nodes if one.is_primary), None)
 

@@ -114,7 +114,7 @@ def _take_snapshot(context: Context) -> None:
 
 
 def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
-    """Prepare the session's transaction to read these local tables. Raises errors.Error."""
+    """Make a transaction's writes to local tables readable, and take its read locks. Raises errors.Error."""
     transactions, cluster = context.connections.transactions, context.gateway.cluster
     if HOME in (transaction.left_out or ()):
         raise consistent_snapshots.no_snapshot_error(HOME)
@@ -203,7 +203,10 @@ def _fetch(
     name: str,
     like: str,
 ) -> str:
-    """Copy a table from the primary into a temporary table with the columns of `like`, until `copies` closes."""
+    """Copy a table from the primary into a temporary table, and return the copy's name.
+
+    The copy has the column types of `like`, and is dropped when `copies` closes.
+    """
     copy = f"temp.{quote_identifier(name)}"
     columns = ", ".join(quote_identifier(column.name) for column in table.columns)
     make_like(connection, copy, f"SELECT {columns} FROM {like}")
@@ -220,5 +223,6 @@ def _fetch(
 
 
 def _drop(connection: duck.Connection, copy: str) -> None:
+    """Drop the temporary copy of a table, ignoring errors."""
     with suppress(Error):  # If the query has failed, the end of its snapshot drops the copy.
         duck.clean_up(connection, f"DROP TABLE IF EXISTS {copy}")

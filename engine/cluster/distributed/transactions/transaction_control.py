@@ -116,11 +116,18 @@ def _savepoint(context: Context, sessions: GroupSessions, transaction: Transacti
 
 
 def commit(context: Context, sessions: GroupSessions, transaction: Transaction) -> Task[None]:
-    """Commit everywhere. This must run in a thread unless the local part `is_in_memory`. Raises errors.Error."""
+    """Commit the session's transaction in all groups and locally, or roll it back on an error.
+
+    This must run in a thread unless the local part `is_in_memory`. Raises errors.Error.
+    """
     return _end(context, sessions, transaction, commit_groups(context, sessions, transaction))
 
 
 def _end(context: Context, sessions: GroupSessions, transaction: Transaction, end: Task[None]) -> Task[None]:
+    """Check deferred constraints, commit or prepare by `end`, and finish the local transaction.
+
+    An error rolls back the parts that are still open, wherever they are.
+    """
     own = context.connections.transactions
     try:
         own.keys.finish()
@@ -142,6 +149,7 @@ def _end(context: Context, sessions: GroupSessions, transaction: Transaction, en
 
 
 def _check_name(name: str) -> None:
+    """Reject a name for PREPARE TRANSACTION that has the prefix reserved for distributed commits."""
     if name.startswith(PREFIX):
         raise ProgrammingError(
             f'transaction identifier "{name}" is reserved',

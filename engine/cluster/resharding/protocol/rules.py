@@ -51,7 +51,7 @@ _PIECES_PER_COMPARISON = 8
 
 
 def claim(move: Move) -> Steps[None]:
-    """Begin an attempt. Raises errors.Error."""
+    """Begin an attempt: each site records its epoch, lifts fences and tracks writes. Raises errors.Error."""
     yield from _ask_all(Claim, (HOME, *move.groups))
 
 
@@ -88,7 +88,7 @@ def switch(move: Move) -> Steps[None]:
 
 
 def finish(groups: Sequence[str]) -> Steps[None]:
-    """Apply a decided switch. Raises errors.Error, in which case the caller must retry."""
+    """Swap in the shadows at all sites and open the new layout. After an errors.Error, the caller must retry."""
     yield from _ask_all(Swap, (HOME, *groups))
     yield Conclude()
 
@@ -132,6 +132,7 @@ def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
 
 
 def _take(move: Move) -> Steps[Written]:
+    """Collect from all sources the keys written since the last call, by family. None means any key."""
     written: dict[int, frozenset[Hashable] | None] = {}
     for site in move.sources:
         reported: Written = yield Take(site)
@@ -142,10 +143,15 @@ def _take(move: Move) -> Steps[Written]:
 
 
 def _size(written: Written) -> float:
+    """Return the total number of written keys, or infinity if those of any family are unknown."""
     return sum(inf if keys is None else len(keys) for keys in written.values())
 
 
 def _repair(move: Move, written: Written) -> Steps[None]:
+    """Copy the current rows of written keys to the shadows.
+
+    Where the keys are unknown or have too many rows, digests are compared to find the rows to copy.
+    """
     for family, keys in written.items():
         if keys is None:
             yield from _compare(move, Scope(family))
@@ -158,7 +164,7 @@ def _repair(move: Move, written: Written) -> Steps[None]:
 
 
 def _compare(move: Move, scope: Scope) -> Steps[None]:
-    """Replace the rows that differ, and few others."""
+    """Compare a scope's digests in tables and shadows, and copy again the rows that differ, and few others."""
     buckets: Mapping[int, int] = yield Compare(scope, move.bits)
     if sum(buckets.values()) <= move.piece_rows:
         yield from _replace_buckets(move, replace(scope, bits=move.bits), buckets)
@@ -169,6 +175,7 @@ def _compare(move: Move, scope: Scope) -> Steps[None]:
 
 
 def _replace_buckets(move: Move, scope: Scope, buckets: Mapping[int, int]) -> Steps[None]:
+    """Copy the rows of these hash buckets to the shadows, in batches of about one piece."""
     for some in _bucket_batches(buckets, move.piece_rows):
         yield from _replace(move, replace(scope, hashes=some), None)
 
@@ -201,4 +208,5 @@ def _bucket_batches(buckets: Mapping[int, int], most_rows: int) -> Iterator[tupl
 
 
 def _in_parts(keys: tuple[Hashable, ...], size: int) -> Iterator[tuple[Hashable, ...]]:
+    """Split keys into consecutive chunks of at most `size`."""
     return (keys[start : start + size] for start in range(0, len(keys), size))

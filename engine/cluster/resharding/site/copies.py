@@ -226,6 +226,7 @@ class Copies:
         ]
 
     def _commit(self, deletes: list[tuple[int, Operation]], pieces: Sequence[Piece]) -> None:
+        """Run the deletes and insert the pieces into the shadow tables, in one logged transaction."""
         operations = list(deletes)
         for piece in pieces:
             leg, file = self._route.legs[piece.leg], self._files[piece.cell]
@@ -294,6 +295,7 @@ def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.Recor
 
 
 def _check_cell(leg: Leg, cell: int) -> None:
+    """Raise an error if a row's destination says that it has no shard, or that the plan is out of date."""
     if cell == KEPT_PLACE:
         raise outdated_task_error("found rows to move that were expected to stay in place")
     if cell == NO_PLACE:
@@ -301,8 +303,10 @@ def _check_cell(leg: Leg, cell: int) -> None:
 
 
 def _on(file: int, leg: Leg) -> str:
+    """Return the qualified SQL name of a leg's table in one shard file."""
     return table_on(file, leg.table.schema, leg.table.name)
 
 
 def _listed(leg: Leg) -> str:
+    """Return the quoted, comma-separated names of a table's non-generated columns."""
     return ", ".join(map(quote_identifier, leg.stored))

@@ -34,8 +34,9 @@ def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
 
 
 def joined(table: Table, keys: Collection[Hashable]) -> str:
-    """Return a condition that DuckDB runs as a join. 8,000 keys then take as long as 1,000 in an IN list, which DuckDB
-    copies for each shard.
+    """Return an SQL condition for the rows with these shard keys, which DuckDB runs as a join.
+
+    8,000 keys then take as long as 1,000 in an IN list, which DuckDB copies for each shard.
     """
     literals, kind = _literals(table, _values(table, keys)), table.strategy.key[0].type
     firsts = f"[{_firsts(literals)}]"
@@ -69,6 +70,7 @@ def in_shards(table: Table, keys: Collection[Hashable], shards: Collection[int])
 
 
 def _values(table: Table, keys: Collection[Hashable]) -> list[Sequence[Value]]:
+    """Convert shard keys from the canonical form of locks back to lists of column values."""
     types = types_of(table.strategy.key)
     return [
         [None if form is None else kind.value_of(form) for kind, form in zip(types, key, strict=True)]
@@ -89,6 +91,7 @@ def _literals(table: Table, keys: Sequence[Sequence[Value]]) -> list[list[str]]:
 
 
 def _firsts(literals: Sequence[Sequence[str]]) -> str:
+    """Return the distinct literals of the keys' first column, separated by commas."""
     return ", ".join(dict.fromkeys(values[0] for values in literals))
 
 

@@ -84,7 +84,10 @@ def packed(value: Any) -> bytes:
 
 
 def serve(context: Context, parameters: Parameters) -> Result:
-    """Run a RESHARD STEP statement. Raises errors.Error."""
+    """Run RESHARD STEP: call the requested `Site` method, and return its answer with the CPU load.
+
+    Raises errors.Error, also if a client has sent the statement.
+    """
     request = parameters[0] if isinstance(parameters, Sequence) and parameters else None
     gateway, client = context.gateway, context.client
     is_group = gateway.cluster is not None and gateway.groups is None and bool(client.node)
@@ -102,6 +105,7 @@ def serve(context: Context, parameters: Parameters) -> Result:
 
 
 def _not_for_clients() -> ProgrammingError:
+    """Return the permission error for a client that sends the internal statement RESHARD STEP."""
     return ProgrammingError(
         "RESHARD STEP is reserved for internal use by resharding tasks",
         sqlstate="42501",
@@ -110,6 +114,7 @@ def _not_for_clients() -> ProgrammingError:
 
 
 def _has_clients_at_work(gateway: Gateway) -> bool:
+    """Return whether any client has read or written table rows within the last second."""
     recent = time.time() - _AT_WORK_S
     return any(
         session.since > recent and session.client.protocol != "alerts" and _is_work(session.statement)
@@ -172,8 +177,10 @@ class Site:
         blueprints: Sequence[Any],
         is_group: bool,
     ) -> None:
-        """Create shadows from `tables` (JSON), choosing files if they have none. See `shadows.choose_files` for
-        `kept`."""
+        """Create a task's empty shadow tables from `tables` (JSON), choosing files if they have none.
+
+        `kept` maps a shadow shard to the live shard whose file it retains.
+        """
         gateway, made = self._gateway, [table_from_json(table) for table in tables]
         with shadows.changing_catalog(gateway):
             self._check_may_make()
@@ -223,7 +230,7 @@ class Site:
     def fill(
         self, leg: int, shards: Sequence[int], at: tuple[int, int, int], rows: int
     ) -> tuple[tuple[int, ...], list[tuple[Any, ...]]]:
-        """Read the next rows of the backfill (`Copies.fill`)."""
+        """Read the next rows of the backfill, and return the following cursor and the rows as pieces."""
         following, pieces = self._copies().fill(leg, shards, Cursor(*at), rows)
         return tuple(following), list(map(tuple, pieces))
 
@@ -265,10 +272,11 @@ class Site:
             return self._run_exclusively(timeout_s, self.close)
 
     def drain(self, timeout_s: float) -> str:
-        """Wait for the currently open transactions without setting a fence. The result is as for `fence`."""
+        """Wait for the open transactions without setting a fence. Return "", or on a timeout the blocker."""
         return self._run_exclusively(timeout_s, lambda: None)
 
     def _run_exclusively(self, timeout_s: float, work: Callable[[], None]) -> str:
+        """Call `work` under the exclusive catalog lock. Return "", or on a timeout the blocker's description."""
         locks, session = self._gateway.transactions.locks, self._context.connections.transactions.session
         try:
             locks.acquire(session, CATALOG, Mode.EXCLUSIVE, timeout_s=timeout_s)
@@ -334,11 +342,13 @@ class Site:
         return claim
 
     def _check_may_make(self) -> None:
+        """Refuse to create shadows if the task already has some here, or this epoch has been dropped."""
         resharding = self._gateway.catalog.resharding
         if self._epoch <= resharding.dropped_epoch or resharding.shadow(self._task) is not None:
             raise _superseded()
 
     def _copies(self) -> Copies:
+        """Check this attempt's claim, and return the object that reads its tables and writes its shadows."""
         route, catalog, shadow = self.check().route, self._gateway.catalog, self._shadow()
         files = shadows.own_files(catalog, shadow.tables[0]) if shadow.tables else {}
         return Copies(
@@ -346,30 +356,36 @@ class Site:
         )
 
     def _versions(self) -> tuple[int, ...]:
+        """Return the schema versions of the task's live tables, by which a claim detects DDL."""
         return tuple(table.version for table in shadows.live_tables(self._gateway.catalog, self._shadow()))
 
     def _shadow(self) -> Shadow:
+        """Return the catalog's record of the task's shadows. If it is gone, raise an error that replans the task."""
         shadow = self._gateway.catalog.resharding.shadow(self._task)
         if shadow is None:
             raise outdated_task_error("its shadow tables no longer exist")
         return shadow
 
     def _tables(self, names: Sequence[TableKey]) -> list[Table]:
+        """Look up local tables by name. If one is gone, raise an error that replans the task."""
         tables = [table for name in names if (table := self._gateway.catalog.table(*name)) is not None]
         if len(tables) < len(names):
             raise outdated_task_error("a table no longer exists")
         return tables
 
     def _save_shadow(self, shadow: Shadow) -> None:
+        """Store the task's shadow record, with its epoch and fence, in this database's catalog."""
         shadows.amend(self._gateway, lambda resharding: resharding.with_shadow(shadow))
 
     def _release(self) -> None:
+        """Drop the task's claim on this site, if any, and stop tracking the keys that commits write."""
         claim = self._claims.pop(self._task, None)
         if claim is not None:
             self._gateway.transactions.watches.end(claim.watch)
 
 
 def _superseded() -> OperationalError:
+    """Return the retryable error for a request from an attempt that a failover or newer epoch has ended."""
     return OperationalError(
         "the primary has changed since this attempt of the task began",
         sqlstate="40001",

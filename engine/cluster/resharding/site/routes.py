@@ -162,11 +162,12 @@ def no_shard_error(table: Table) -> NoShardError:
 
 
 def is_outdated(error: Error) -> bool:
-    """Return whether an error was created by `outdated_task_error`, at any site."""
+    """Return whether an error, from any site, says that the task's plan is out of date."""
     return error.reason_code is Reason.OUTDATED_TASK
 
 
 def _listed(places: Collection[int]) -> str:
+    """Return place numbers as the items of an SQL IN list, or NULL if there are none."""
     return ", ".join(map(str, places)) or "NULL"
 
 
@@ -179,6 +180,7 @@ def _as_equal(column: Column) -> str:
 
 
 def _exact(column: Column, value: str) -> str:
+    """Return SQL whose hash distinguishes all values of a column: the value itself, or its text as a BLOB."""
     if _HASHED_WHOLE.fullmatch(column.type):
         return value
     return f"system.main.encode(CAST({value} AS VARCHAR))"

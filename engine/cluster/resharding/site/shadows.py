@@ -186,6 +186,7 @@ def drop(context: Context, task: int, epoch: int) -> None:
 
 
 def _drop_files(context: Context, shadow: Shadow) -> None:
+    """Drop a task's shadow tables from the shard files that their live tables do not use."""
     for table in reversed(shadow.tables):
         files = sorted(own_files(context.gateway.catalog, table).values())
         with writing(context, files) as writers:

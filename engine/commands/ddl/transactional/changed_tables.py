@@ -66,6 +66,7 @@ def keys_affected_by(gateway: Gateway, statement: Statement) -> Callable[[str], 
 
 
 def _loses_nothing(alteration: Alteration) -> bool:
+    """Return whether an ALTER TABLE keeps the table's name and the names and values of all its columns."""
     return (
         alteration.action in _LOSSLESS and not alteration.is_field
     )  # A new field changes the struct's type.

@@ -44,6 +44,7 @@ def failing_columns(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[i
 
 
 def _fails(gateway: Gateway, check: str, home: int, rows: str) -> bool:
+    """Return whether a CHECK condition is false, or cannot be evaluated, for some row of a shard's table."""
     condition = full_type_names(gateway, check.removeprefix("CHECK"))
     with gateway.internal_connection() as connection:
         use_shard(connection, home)

@@ -161,6 +161,7 @@ def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) ->
 
 
 def _not_restorable_error(table: Table, why: str) -> NotSupportedError:
+    """Return the error that refuses DDL in a transaction because ROLLBACK could not restore the table."""
     return NotSupportedError(
         f'cannot run DDL in this transaction because ROLLBACK could not restore table "{table.name}"',
         sqlstate="25001",
@@ -176,8 +177,10 @@ def _making(gateway: Gateway, blueprint: Blueprint, schema: str) -> list[str]:
 
 
 def _blueprint(image: Image) -> Blueprint:
+    """Decode the table definition that a before-image stores as JSON."""
     return Blueprint.unpacked(json.loads(image.blueprint))
 
 
 def _copy_on(home: int, copy: int) -> str:
+    """Return the qualified name of the numbered table on a shard that keeps rows for a DDL rollback."""
     return table_on(home, _SCHEMA, f"{_COPY}{copy}")

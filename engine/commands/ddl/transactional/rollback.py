@@ -33,13 +33,17 @@ from .images import dropping_copies, matches_image, restore_statements, with_cop
 
 
 class CatalogUndo:
-    """This class implements `Undo` for one database."""
+    """This class commits or rolls back the DDL of one database's transactions. It implements `Undo`."""
 
     def __init__(self, gateway: Gateway) -> None:
         self._gateway = gateway
 
     def admit(self, keys: Set[Key], version: int) -> None:
-        """Finish an overdue undo if a statement on `keys` needs that, since it may be slow or fail. See `Undo`."""
+        """Commit or undo an ended transaction's DDL, but only if a statement on `keys` needs that.
+
+        That may be slow or fail. Raises MovedError if there is uncommitted DDL and the catalog is no longer at
+        `version`.
+        """
         catalog = self._gateway.catalog
         if catalog.uncommitted is None:
             return
@@ -66,6 +70,10 @@ class CatalogUndo:
         contextvars.Context().run(self._go_back, transaction, level)
 
     def _go_back(self, transaction: Transaction, level: int) -> None:
+        """Undo a transaction's DDL since savepoint `level`, under the write lock.
+
+        Raises SerializationError if a new primary has undone the DDL before that level too.
+        """
         with self._gateway.write_lock:
             uncommitted = self._gateway.catalog.uncommitted
             if uncommitted is not None and level < len(uncommitted_of(self._gateway, transaction).levels):
@@ -80,10 +88,12 @@ class CatalogUndo:
             contextvars.Context().run(self._settle)
 
     def _is_due(self) -> bool:
+        """Return whether the catalog has uncommitted DDL whose transaction has already ended."""
         uncommitted = self._gateway.catalog.uncommitted
         return uncommitted is not None and uncommitted.transaction not in self._gateway.transactions.active
 
     def _settle(self) -> None:
+        """Take the write lock, and commit or undo an ended transaction's DDL if that is still to be done."""
         with self._gateway.write_lock:
             if self._is_due():
                 self.end()
@@ -112,6 +122,7 @@ def uncommitted_of(gateway: Gateway, transaction: Transaction) -> Uncommitted:
 
 
 def _is_committed(gateway: Gateway) -> bool:
+    """Return whether the reference shard records a commit of the transaction whose DDL is still unsettled."""
     uncommitted = gateway.catalog.uncommitted
     gateway.transactions.stores[REFERENCE_SHARD].check()
     with gateway.internal_connection() as connection:
