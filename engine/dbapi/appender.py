@@ -38,7 +38,7 @@ class Appender:
         self._waiting.append(values)
 
     def append_rows(self, rows: Iterable[Sequence[Any]]) -> None:
-        """Append several rows."""
+        """Buffer several rows, each a sequence of one value per column, until `flush`."""
         for row in rows:
             self.append_row(*row)
 

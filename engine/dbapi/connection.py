@@ -105,6 +105,7 @@ class Connection(DuckDBMethods, FetchMethods):
 
     @shows_progress.setter
     def shows_progress(self, value: bool) -> None:
+        """Turn the progress line of long statements on or off."""
         session = self._runner.session
         if value and self._calls.watch is None:
             self._calls.watch = ProgressMonitor(partial(_percent_done, session), session.cancel)
@@ -113,12 +114,12 @@ class Connection(DuckDBMethods, FetchMethods):
 
     @property
     def description(self) -> list[Description] | None:
-        """Return `Cursor.description` for the last `execute`."""
+        """Return the DB-API column descriptions of the last `execute`, or None if it has no result set."""
         return described(self._last)
 
     @property
     def rowcount(self) -> int:
-        """Return `Cursor.rowcount` for the last `execute` or `executemany`."""
+        """Return the number of rows that the last `execute` or `executemany` changed, or −1 for a query."""
         return -1 if self._last is None else self._last.rowcount
 
     @property
@@ -133,6 +134,7 @@ class Connection(DuckDBMethods, FetchMethods):
 
     @autocommit.setter
     def autocommit(self, value: bool) -> None:
+        """Turn autocommit on or off. Raises ProgrammingError (25001) inside a transaction."""
         self._check_open()
         if self.in_transaction:
             raise ProgrammingError(
@@ -154,7 +156,7 @@ class Connection(DuckDBMethods, FetchMethods):
         return Cursor(self)
 
     def execute(self, sql: str, parameters: Parameters = None) -> Cursor:
-        """Run `Cursor.execute` on a new cursor and return that cursor. Raises errors.Error.
+        """Run SQL on a new cursor and return that cursor. Raises errors.Error.
 
         Until the next statement, the connection's own fetch methods read the same result.
         """
@@ -272,6 +274,7 @@ class Connection(DuckDBMethods, FetchMethods):
             self.close()
 
     def _check_open(self) -> None:
+        """Raise InterfaceError if the connection is closed."""
         if self._closed:
             raise with_duckdb_class(InterfaceError("the connection is closed"))
 
@@ -288,9 +291,11 @@ class Connection(DuckDBMethods, FetchMethods):
 
     @property
     def _lock(self) -> AbstractContextManager[object]:
+        """Return the context manager that serializes calls on the connection and translates their errors."""
         return self._calls
 
     def _rows(self) -> Result:
+        """Return the result of the last `execute` to fetch from. Raises ProgrammingError if there is none."""
         self._check_open()
         if self._last is None:
             raise ProgrammingError(
@@ -307,7 +312,10 @@ class Connection(DuckDBMethods, FetchMethods):
         frames: Mapping[str, object] | None = None,
         arrow: WantsArrow | None = None,
     ) -> Result:
-        """Call `Runner.run` on behalf of a cursor or relation."""
+        """Run SQL for a cursor or relation under the connection's lock, and return the result.
+
+        The connection forgets its previous result. A streaming result keeps the database open.
+        """
         self._check_open()
         with self._calls:
             self._last = None  # Otherwise the session would buffer rows that will never be read.
@@ -318,13 +326,14 @@ class Connection(DuckDBMethods, FetchMethods):
 
     @contextmanager
     def _between_statements(self) -> Iterator[None]:
-        """Guard code that runs internal statements, as `_run` guards the user's."""
+        """Lock the open connection and forget its last result, for a block that runs internal statements."""
         self._check_open()
         with self._calls:
             self._last = None
             yield
 
     def _transact(self, sql: str) -> None:
+        """Run BEGIN, COMMIT or ROLLBACK, first dropping the last result if it is an unfinished stream."""
         if self._last is not None and self._last.streaming and self._last.rowcount < 0:
             self._last = None
         self._runner.transact(sql, self.messages)

@@ -90,6 +90,7 @@ def connection_to(
 
 
 def _is_read_only(read_only: bool, settings: Mapping[str, Any]) -> bool:
+    """Return whether the argument or the `access_mode` setting asks for read-only. Reject an invalid mode."""
     mode = str(settings.get("access_mode", "automatic")).lower()
     if mode not in ("automatic", "read_only", "read_write"):
         raise InvalidInputException(f"access_mode must be automatic, read_only or read_write, not {mode}")
@@ -97,6 +98,10 @@ def _is_read_only(read_only: bool, settings: Mapping[str, Any]) -> bool:
 
 
 def _opened(place: str | Path | None, options: Mapping[str, Any], *, must_be_there: bool) -> AnyDatabase:
+    """Open a private in-memory database, or return a shared handle to a directory or `:memory:name`.
+
+    With `must_be_there`, a missing or empty directory raises OperationalError.
+    """
     if place is None or str(place) == IN_MEMORY:
         return Database.open(None, **options)
     if must_be_there and not str(place).startswith(IN_MEMORY) and not any(Path(place).glob("*")):

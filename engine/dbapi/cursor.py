@@ -151,25 +151,30 @@ class Cursor(FetchMethods):
 
     @property
     def _lock(self) -> AbstractContextManager[object]:
+        """Return the connection's context manager that serializes calls and translates their errors."""
         return self.connection._calls
 
     def _hold(self, result: Result) -> None:
+        """Make a result the cursor's current one, and the connection's too if its `execute` made this cursor."""
         self._result = result
         if self._is_own:
             self.connection._last = result
 
     def _end(self) -> None:
+        """Close the cursor's current result, discarding unread rows, and clear its notices."""
         self.messages.clear()
         result, self._result = self._result, None
         if result is not None:
             result.close()
 
     def _check_open(self) -> None:
+        """Raise InterfaceError if the cursor or its connection is closed."""
         self.connection._check_open()
         if self._closed:
             raise with_duckdb_class(InterfaceError("the cursor is closed"))
 
     def _rows(self) -> Result:
+        """Return the current result to fetch from. Raises ProgrammingError (24000) if there is no result set."""
         self._check_open()
         if self._result is None or not self._result.columns:
             raise ProgrammingError("the last statement did not return rows", sqlstate="24000")

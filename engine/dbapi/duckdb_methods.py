@@ -100,13 +100,13 @@ class DuckDBMethods(Sources):
         return type_constructors.sqltype(described.fetchall()[0][1])
 
     def checkpoint(self) -> Connection:
-        """Run CHECKPOINT."""
+        """Run CHECKPOINT, which writes committed data to the shard files, and return the connection."""
         return self._self.execute("CHECKPOINT").connection
 
     def install_extension(
         self, extension: str, *, force_install: bool = False, repository: str | None = None
     ) -> None:
-        """Run INSTALL. `repository` is a URL, or a name such as `community`."""
+        """Install a DuckDB extension. `repository` is a URL, or a name such as `community`."""
         source = repository and (repository if repository.isidentifier() else quote_string(repository))
         self._self.execute(
             f"{'FORCE ' * force_install}INSTALL {quote_string(extension)}"
@@ -114,7 +114,7 @@ class DuckDBMethods(Sources):
         )
 
     def load_extension(self, extension: str) -> None:
-        """Run LOAD."""
+        """Load an installed DuckDB extension by running LOAD."""
         self._self.execute(f"LOAD {quote_string(extension)}")
 
     def get_table_names(self, query: str, *, qualified: bool = False) -> set[str]:

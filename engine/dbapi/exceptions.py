@@ -138,5 +138,6 @@ def _combined_class(theirs: type, own: type) -> Any:
 
 
 def _unpickled(theirs: type, own: type, args: tuple[Any, ...]) -> Error:
+    """Rebuild a pickled error whose class combines DuckDB's exception class with duckraft's."""
     error: Error = _combined_class(theirs, own)(*args)
     return error

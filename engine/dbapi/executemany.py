@@ -70,6 +70,7 @@ def run_many(session: Any, sql: str, sets: Sequence[Parameters], *, is_atomic: b
 
 
 def _run(session: Any, one: _Statement) -> Result:
+    """Execute one statement with its parameters and any Arrow input rows, and return the result."""
     result: Result = (
         session.execute(one.sql, one.parameters)
         if one.rows is None
@@ -98,6 +99,7 @@ def _statements(session: Any, sql: str, sets: Sequence[Parameters]) -> list[_Sta
 
 
 def _changed(result: Result) -> int:
+    """Return how many rows a statement changed, at least 0. Raises ProgrammingError if it returns rows."""
     if result.columns:
         result.close()
         raise ProgrammingError(

@@ -89,7 +89,7 @@ class FetchMethods(ABC):
             return self._rest(as_arrow=True).fetch_arrow_table(batch_size)
 
     def to_arrow_reader(self, batch_size: int = _DUCKDB_BATCH_ROWS) -> pa.RecordBatchReader:
-        """Stream the remaining rows like `fetch_record_batch`."""
+        """Return a reader that streams the remaining rows as Arrow batches of up to `batch_size` rows."""
         return self.fetch_record_batch(batch_size)
 
     arrow = fetch_arrow_reader = to_arrow_reader
@@ -106,7 +106,7 @@ class FetchMethods(ABC):
     fetch_df = df
 
     def fetch_df_chunk(self, vectors_per_chunk: int = 1, *, date_as_object: bool = False) -> Any:
-        """Return the next `vectors_per_chunk` × 2,048 rows like `df`. At the end, the DataFrame is empty."""
+        """Return the next `vectors_per_chunk` × 2,048 rows as a pandas DataFrame, which is empty at the end."""
         if not isinstance(vectors_per_chunk, int) or vectors_per_chunk < 0:
             raise ProgrammingError(f"invalid number of vectors: {vectors_per_chunk!r}", sqlstate="22023")
         with self._lock:

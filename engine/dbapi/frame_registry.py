@@ -139,15 +139,18 @@ class FrameRegistry:
             del self._registered[folded(name)]
 
     def _is_copied(self, frame: object) -> bool:
+        """Return whether a frame needs copying to a temporary table: it is a stream, or the session is remote."""
         return not (isinstance(self._session, Session) and variables.can_be_read_again(frame))
 
     def _place(self, name: str, frame: object, *, has_rows: bool = True) -> None:
+        """Expose a frame to the session under a name, as a view if possible and else as a temporary copy."""
         if isinstance(self._session, Session) and not self._is_copied(frame):
             self._session.borrow(name, frame)
         else:
             _copy(self._session, name, frame, has_rows=has_rows)
 
     def _remove(self, name: str, *, is_copy: bool) -> None:
+        """Remove the view or temporary table through which the session sees a frame."""
         if isinstance(self._session, Session) and not is_copy:
             self._session.give_back(name)
         else:
@@ -166,6 +169,7 @@ def no_frame(value: object) -> ProgrammingError:
 
 
 def _check_differ(frames: Frames) -> None:
+    """Raise ProgrammingError (42710) if the names of two frames differ only in case."""
     names = list(map(folded, frames))
     if alike := [name for name in frames if names.count(folded(name)) > 1]:
         raise ProgrammingError(

@@ -50,7 +50,10 @@ class Functions:
         parameters: Sequence[Any] | None,
         options: Mapping[str, Any],
     ) -> None:
-        """Register `function` under `name`. `parameters` and `options` are those of DuckDB's `create_function`."""
+        """Register a Python function with DuckDB, and create the temporary macro `name` that calls it.
+
+        `parameters` and `options` are those of DuckDB's `create_function`.
+        """
         if not isinstance(self._session, Session):
             raise NotSupportedError(
                 "create_function() is only supported for an embedded database",
@@ -114,6 +117,7 @@ class Functions:
             self._forget(name)
 
     def _forget(self, name: str) -> None:
+        """Remove a Python function from DuckDB by closing the connection that owns it. Its macro stays."""
         if (owner := self.owners.pop(folded(name), None)) is not None:
             owner.close()
 

@@ -96,7 +96,7 @@ class Partition:
                 return
 
     def to_arrow_reader(self) -> pa.RecordBatchReader:
-        """Return `batches` as an Arrow reader."""
+        """Return an Arrow reader that streams the partition's rows in bounded memory."""
         return pa.RecordBatchReader.from_batches(self.schema, self.batches())
 
     def to_arrow_table(self, *, ordered: bool = True) -> pa.Table:
@@ -130,6 +130,7 @@ class Partition:
         return f"Partition(shard={self.shard}, group={self.group!r}, node={self.node!r})"
 
     def _is_final(self, source: _Source, error: OperationalError) -> bool:
+        """Return whether a failed read must not try another source: none is left, or it was canceled."""
         return source is self._sources[-1] or isinstance(error, QueryCanceledError)
 
 
@@ -199,21 +200,25 @@ def _remote_sources(
 
 @dataclass(frozen=True, slots=True)
 class _AtServer:
+    """This source reads a partition from the node at `address`, or through the connection's URL if None."""
     reach: SessionFactory
     address: str | None
     ticket: str
 
     def batches(self) -> Generator[pa.RecordBatch]:
+        """Open a session on the server, and stream the ticket's rows as Arrow batches."""
         with closing(self.reach.session(self.address)) as session:
             yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
 
 
 @dataclass(frozen=True, slots=True)
 class _InFile:
+    """This source reads the file to which an embedded database's partition was written for pickling."""
     files: RowFiles
     ticket: str
 
     def batches(self) -> Generator[pa.RecordBatch]:
+        """Stream the partition's Arrow batches from its file."""
         yield from self.files.batches(self.ticket)
 
 
@@ -229,6 +234,7 @@ class _InProcess:
         self._file: str | None = None
 
     def batches(self) -> Generator[pa.RecordBatch]:
+        """Open a session on the embedded database, and stream the ticket's rows as Arrow batches."""
         with self._database.session() as session:
             yield from session.execute(statement_of(Verb.READ, self.ticket), arrow=always).batches()
 

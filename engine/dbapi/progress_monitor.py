@@ -32,6 +32,7 @@ def is_interactive() -> bool:
 
 
 def _is_notebook() -> bool:
+    """Return whether this process is a Jupyter kernel that can use IPython's display."""
     return type(sys.stdout).__module__.startswith("ipykernel") and "IPython.display" in sys.modules
 
 
@@ -59,7 +60,7 @@ class ProgressMonitor:
         self._shown: _Line | _Output | None = None
 
     def begin(self) -> None:
-        """Start monitoring a call."""
+        """Start timing a call for the progress line, and take over Ctrl-C if the program does not handle it."""
         with self._lock:
             self._began, self._is_interrupted, self._was_handled = time.monotonic(), False, False
             if self._sockets is None:
@@ -83,6 +84,7 @@ class ProgressMonitor:
                 raise KeyboardInterrupt from None
 
     def _start(self) -> None:
+        """Start the monitoring thread with a socket pair for signal wakeups, ignoring a failure to do so."""
         with suppress(Error, OSError):  # The statement can run even if no thread or socket is available.
             sockets = socket.socketpair()
             for one in sockets:
@@ -91,6 +93,7 @@ class ProgressMonitor:
             self._sockets = sockets
 
     def _take_signal(self, wakeup: socket.socket) -> None:
+        """Take over SIGINT in the main thread, unless the program has its own handler or wakeup descriptor."""
         is_main = threading.current_thread() is threading.main_thread()
         if is_main and signal.getsignal(signal.SIGINT) is signal.default_int_handler:
             previous = signal.set_wakeup_fd(wakeup.fileno(), warn_on_full_buffer=False)
@@ -101,7 +104,7 @@ class ProgressMonitor:
                 signal.set_wakeup_fd(previous)
 
     def _handle(self, *_: object) -> None:
-        """Handle SIGINT.
+        """Record the first SIGINT, and raise KeyboardInterrupt on the second.
 
         The first one raises nothing, because that would interrupt the engine at an arbitrary point.
         """
@@ -110,11 +113,13 @@ class ProgressMonitor:
         self._was_handled = True
 
     def _listen(self) -> None:
+        """Read the wakeup socket without blocking, and mark the call as interrupted if SIGINT has arrived."""
         with suppress(BlockingIOError):
             if self._sockets is not None and signal.SIGINT in self._sockets[0].recv(4096):
                 self._is_interrupted = True
 
     def _watch(self, sockets: tuple[socket.socket, socket.socket]) -> None:
+        """Update the progress line, or cancel the statement after Ctrl-C, until no call is running."""
         signals = select.poll()
         signals.register(sockets[0], select.POLLIN)
         with sockets[0], sockets[1]:
@@ -140,6 +145,7 @@ class _Line:
         self._width = 0
 
     def show(self, text: str) -> None:
+        """Overwrite the progress line on stderr with this text. An empty text erases it."""
         with suppress(OSError, ValueError):  # The stream is closed.
             sys.stderr.write(f"\r{text.ljust(self._width)}" + ("" if text else "\r"))
             sys.stderr.flush()
@@ -153,10 +159,12 @@ class _Output:
         self._handle = sys.modules["IPython.display"].display({"text/plain": ""}, raw=True, display_id=True)
 
     def show(self, text: str) -> None:
+        """Replace the progress text in the notebook cell. An empty text erases it."""
         self._handle.update({"text/plain": text}, raw=True)
 
 
 def _line(elapsed_s: float, percent: float | None) -> str:
+    """Format a progress bar with the elapsed seconds, or only the seconds if `percent` is None."""
     if percent is None:
         return f"running for {elapsed_s:.0f} s"
     done = round(min(percent, 100) / 100 * _BAR_WIDTH)

@@ -250,6 +250,7 @@ def _normalize_parameters(parameters: Parameters) -> Parameters:
 
 
 def _no_parameters(given: object) -> ProgrammingError:
+    """Return the error (22023) for parameters that are neither a sequence nor a mapping."""
     return ProgrammingError(
         f"parameters must be a sequence for ? and $1, or a mapping for $name, not {type(given).__name__}",
         sqlstate="22023",

@@ -94,7 +94,7 @@ class DatabaseHandle:
         self._is_closed = False
 
     def session(self) -> Session:
-        """Open a new session."""
+        """Open a session that is closed with this handle. Raises InterfaceError if the handle is closed."""
         if self._is_closed:
             raise InterfaceError("the database is closed")
         session = self.database.session()
@@ -116,6 +116,7 @@ class DatabaseHandle:
 
 
 def _opened(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]) -> Database:
+    """Return the shared database, opening it if needed. Raises ConnectionException if its options differ."""
     database = shared.database
     if database is None or database.closed:
         database = Database.open(path, **options)
@@ -133,6 +134,7 @@ def _opened(shared: _Shared, path: str | Path | None, options: Mapping[str, Any]
 
 
 def _identity(path: str) -> tuple[int, int] | None:
+    """Return the device and inode of a path, or None if it is missing or inaccessible."""
     try:
         found = Path(path).stat()
     except OSError:
@@ -141,6 +143,7 @@ def _identity(path: str) -> tuple[int, int] | None:
 
 
 def _release(taken: _HandleResources) -> None:
+    """Cancel and close a handle's sessions, and close the database if no other handle uses it."""
     shared = taken.shared
     sessions = list(taken.sessions)
     for session in sessions:
@@ -163,6 +166,7 @@ def _release(taken: _HandleResources) -> None:
 
 
 def _drop(taken: _HandleResources) -> None:
+    """Have another thread release a garbage-collected handle, except in a forked child or at exit."""
     if taken.process == os.getpid() and not _has_ended:
         _dropped.append(taken)
         with suppress(RuntimeError):  # If no thread can start, the next connect or close cleans up.
@@ -180,6 +184,7 @@ def _release_dropped() -> None:
 
 
 def _reset_after_fork() -> None:
+    """Give a forked child new locks, and make it forget its parent's databases without closing them."""
     global _lock, _tidying
     _lock, _tidying = threading.Lock(), threading.Lock()
     _places.clear()

@@ -78,6 +78,7 @@ class Sink:
             ) from None
 
     def _check(self, field: pa.Field) -> None:
+        """Reject an Arrow field that is not a column of the table, or that gives bytes for a BIT column."""
         kind = self._types.get(field.name.lower())
         if kind is None:
             raise ProgrammingError(
@@ -139,6 +140,7 @@ class Sink:
         return self.__dict__ | {"_connection": None}
 
     def _own_connection(self) -> Connection:
+        """Return the connection that created the sink. Raises InterfaceError in a pickled copy."""
         if self._connection is None:
             raise InterfaceError(
                 "a copy of a sink can only be written to",
@@ -156,13 +158,14 @@ class _AtServer:
     name: str
 
     def add(self, schema: pa.Schema, batches: Iterable[pa.RecordBatch]) -> tuple[str, int]:
-        """Stage batches like `RowFiles.add`, and return the receipt and row count."""
+        """Upload batches to the server for staging, and return the receipt and row count."""
         rows = pa.RecordBatchReader.from_batches(schema, batches)
         with closing(self._session()) as session:
             [(receipt, count)] = session.execute(statement_of(Verb.WRITE, self.name), None, rows).fetchall()
         return receipt, count
 
     def _session(self) -> AnySession:
+        """Open a session on the sink's node, or through the connection's URL if that fails."""
         try:
             return self.reach.session(self.address)
         except OperationalError:

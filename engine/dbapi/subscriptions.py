@@ -83,7 +83,7 @@ class Subscription:
     """
 
     def __init__(self, connection: Connection, asked: Subscribe, patience_s: float) -> None:
-        """Use `Connection.subscribe`."""
+        """Connect and read the stream's first row. Programs use `Connection.subscribe` instead."""
         self.position = asked.position
         self.position_behind: str | None = None
         self._parent = connection
@@ -134,6 +134,7 @@ class Subscription:
         self.close()
 
     def _changes(self, row: Row) -> Iterator[Change]:
+        """Yield one transaction's changes from `row` on, pairing each update's rows, then advance the position."""
         old = None
         while row[_KIND] not in _ENDS:
             table, kind = row[_TABLE], row[_KIND]
@@ -155,6 +156,7 @@ class Subscription:
         self._ended(row)
 
     def _ended(self, mark: Row) -> None:
+        """Make the position of a commit or progress row the point at which the stream resumes."""
         self.position, self._received = mark[_POSITION], 0
         self._asked = replace(self._asked, position=self.position, with_snapshot=False)
 
@@ -184,6 +186,7 @@ class Subscription:
         return None
 
     def _read(self) -> Row | None:
+        """Fetch the stream's next row or None, and count it so that it is skipped after a reconnect."""
         row = None if self._result is None else self._result.fetchone()
         if row is not None and row[_KIND] not in _ENDS:
             self._received += 1
@@ -201,6 +204,7 @@ class Subscription:
             self._received = had
 
     def _connect(self) -> None:
+        """Open a new connection with the original search path, and run SUBSCRIBE from the current position."""
         self._connection = connection = self._parent.duplicate()
         if self._is_closed.is_set():  # Another thread closed the subscription without seeing this connection.
             raise InterfaceError("the subscription is closed")
@@ -211,11 +215,13 @@ class Subscription:
         self._columns = _by_table([one.name for one in result.columns], len(self._asked.names))
 
     def _hang_up(self) -> None:
+        """Close the subscription's own connection, if it has one."""
         connection, self._connection = self._connection, None
         if connection is not None:
             connection.close()
 
     def _fail(self, error: Error) -> None:
+        """Disconnect, store the error for all later reads, and keep the resume position that it names, if any."""
         self._failure = with_duckdb_class(error)
         self._hang_up()
         if error.detail is not None and error.detail.startswith(RESUME_DETAIL_PREFIX):
@@ -239,6 +245,7 @@ def names_in(tables: Sequence[str]) -> tuple[tuple[str, ...], ...]:
 
 
 def _search_path(connection: Connection) -> str:
+    """Query the connection's current `search_path` setting."""
     with connection._between_statements():
         return str(
             connection._runner.session.execute("SELECT current_setting('search_path')").fetchall()[0][0]
@@ -255,4 +262,5 @@ def _by_table(names: Sequence[str], tables: int) -> dict[str | None, list[tuple[
 
 
 def _is_transient(error: Error) -> bool:
+    """Return whether reconnecting may cure an error: it is retryable, or a server or store is unavailable."""
     return isinstance(error, OperationalError) and (error.retryable or error.sqlstate in _TRANSIENT_SQLSTATES)

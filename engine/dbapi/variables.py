@@ -67,6 +67,7 @@ def sources(sql: str) -> tuple[str, ...]:
 
 @lru_cache(maxsize=256)
 def _sources(sql: str) -> tuple[str, ...]:
+    """Scan a statement for the distinct unqualified table names that it reads, leaving out its target."""
     kind = classify(sql).kind
     if kind in _READ_NOTHING:
         return ()
@@ -159,4 +160,5 @@ def _caller() -> FrameType | None:
 
 @lru_cache(maxsize=256)
 def _is_ours(module: str | None) -> bool:
+    """Return whether a module name belongs to the `duckraft` package."""
     return str(module).partition(".")[0] == "duckraft"

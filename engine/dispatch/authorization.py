@@ -24,7 +24,10 @@ from ..types import Parameters
 
 
 def authorize(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Pass a statement on if its client may run it."""
+    """Check a statement's nesting and the client's privileges, and pass it on to the next stage.
+
+    Other nodes' requests are answered here, and a long VALUES list becomes a load.
+    """
     sql = statement.written
     if is_outdated(context, statement):
         raise layout_changes.OutdatedTranslationError

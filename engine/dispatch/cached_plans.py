@@ -202,6 +202,10 @@ class CachedPlans:
 
 
 def _is_settled(catalog: Catalog) -> bool:
+    """Return whether plans may be cached for a catalog.
+
+    They may not during unfinished DDL, on a standby, or with tables closed for resharding or an outdated mirror.
+    """
     return not (
         catalog.uncommitted
         or catalog.pending
@@ -214,6 +218,7 @@ def _is_settled(catalog: Catalog) -> bool:
 def _plan(
     context: Context, epoch: Epoch, sql: str, shown: str, parameters: Parameters, result: Result
 ) -> CachedPlan | None:
+    """Build the plan for a point statement, BEGIN, COMMIT or a statement routed to one group, or return None."""
     if context.execution.is_point and result.tag != "COMMIT":
         return _point_plan(context, epoch, sql, shown, has_parameters=bool(parameters))
     statement, make = Statement(sql), partial(CachedPlan, epoch, sql, shown)
@@ -239,6 +244,7 @@ def _plan(
 def _point_plan(
     context: Context, epoch: Epoch, sql: str, shown: str, *, has_parameters: bool
 ) -> CachedPlan | None:
+    """Build the cached plan for a statement by primary key, or return None if its text cannot be reused."""
     # Imported lazily: it needs sqlglot.
     from ..executor.dml.point.execution import find_point, try_point, write_task
 
@@ -262,6 +268,7 @@ def _point_plan(
 
 
 def _commit(context: Context) -> Task[Result | None]:
+    """Commit a transaction whose local writes are all in memory, or return None to leave it to the pipeline."""
     own, sessions = context.connections.transactions, context.group_sessions
     if not own.is_in_memory or context.has_named:
         return None

@@ -67,5 +67,6 @@ class DeprecatedLookups:
 
 
 def _warn() -> None:
+    """Emit the DeprecationWarning for the lookup methods, attributed to their caller."""
     message = "Session.lookup, begin_lookup and end_lookup are deprecated; run the query with execute()"
     warnings.warn(message, DeprecationWarning, stacklevel=3)

@@ -60,7 +60,7 @@ def use_result_cache(
 
 
 def execute(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement on this node. Raises errors.Error."""
+    """Run a statement on this node, by a fast path or else by the handler of its kind. Raises errors.Error."""
     sql = statement.written
     if statement.verb not in _OFTEN_FAST and statement.kind is StatementKind.TRANSACTION:
         return _control_transaction(context, statement, parameters)
@@ -127,7 +127,7 @@ def _fast_path(context: Context, statement: Statement, parameters: Parameters) -
 
 
 def _spill(context: Context) -> None:
-    """Give DuckDB the write sets of the session's transaction, since the statement may need them."""
+    """Write the open transaction's in-memory write sets to DuckDB, so that the statement sees them."""
     transactions = context.connections.transactions
     if transactions.explicit is not None:
         transactions.snapshots.catch_up()
@@ -137,7 +137,10 @@ def _spill(context: Context) -> None:
 def _general_path(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
-    """Run a statement of a shape that is not known to need one shard only."""
+    """Run a statement that has no fast path by its handler, flushing memtables first if it may read them.
+
+    Afterwards, record any changes to temporary objects and names.
+    """
     context.connections.transactions.check_usable()
     if is_hidden or context.connections.row_guards or _may_read_rows(context, statement):
         with suppress(Error):  # A read of the shard raises it again.
@@ -192,6 +195,7 @@ def _copies_from_views(context: Context, statement: Statement) -> bool:
 def _call_with_files(
     context: Context, statement: Statement, parameters: Parameters, *, is_hidden: bool
 ) -> Result:
+    """Run a statement that reads files by its handler, substituting clean copies of them where needed."""
     from ..commands.files.input_files import reading_files
 
     with reading_files(context, statement, parameters) as (readable, given):

@@ -16,18 +16,21 @@ from ..types import Parameters
 
 
 def _transfer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run EXPORT DATABASE, IMPORT DATABASE or COPY FROM DATABASE."""
     from ..commands.files.export_database import transfer
 
     return transfer(context, statement, parameters)
 
 
 def _select_locking(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a SELECT that locks its rows, such as SELECT … FOR UPDATE."""
     from ..executor.queries.row_locks import select_locking
 
     return select_locking(context, statement, parameters)
 
 
 def _change_roles(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement that changes roles, privileges or row-level security."""
     from ..commands.ddl.roles import change_roles
 
     if statement.object_kind and not parameters:
@@ -38,6 +41,7 @@ def _change_roles(context: Context, statement: Statement, parameters: Parameters
 
 
 def _administer(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run an administrative command, or a statement that starts or controls a resharding task."""
     if statement.object_kind != "TASK":
         return admin_commands.administer(context, statement, parameters)
     from ..cluster.resharding.statements import run as reshard
@@ -46,22 +50,26 @@ def _administer(context: Context, statement: Statement, parameters: Parameters) 
 
 
 def _partitions(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a PARTITIONS statement, by which clients read a query or load a sink in parallel."""
     from ..cluster.partitions.statements import run as run_partitions
 
     return run_partitions(context, statement.text, parameters)
 
 
 def _materialize(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run a statement that manages a materialized view, such as CREATE or REFRESH."""
     from ..commands.materialized_views import run as run_materialized
 
     return run_materialized(context, statement, parameters)
 
 
 def _subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run SUBSCRIBE, which streams changes to tables, by the handler that the session supplies."""
     return context.subscribe(context, statement, parameters)
 
 
 def _create_table(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run CREATE TABLE locally, or through distributed DDL if the database can have replication groups."""
     if context.gateway.groups is None and not context.gateway.catalog.grouped:
         return definitions.define(context, statement, parameters)
     from ..cluster.distributed.ddl.tables import create  # Imported lazily: few databases have groups.
@@ -70,6 +78,7 @@ def _create_table(context: Context, statement: Statement, parameters: Parameters
 
 
 def _alter(context: Context, statement: Statement, parameters: Parameters) -> Result:
+    """Run an ALTER statement, in several steps if it adds a column that needs a backfill."""
     from ..commands.ddl.column_backfill import backfill_steps
 
     add = backfill_steps(context, statement)

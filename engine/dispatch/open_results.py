@@ -45,7 +45,7 @@ class OpenResults:
         self._latest, self._source, self.may_occupy = None, None, False
 
     def are_idle(self) -> bool:
-        """Return whether `set_aside` would have nothing to do."""
+        """Return whether the latest result no longer occupies a session connection, and forget it if so."""
         if self.may_occupy:
             result = self.latest
             if isinstance(self._source, duck.Connection) if result is None else result.streaming:

@@ -70,6 +70,7 @@ class Reconnection:
         context.has_own_macros, context.moved_rows = False, None
 
     def _connect(self, generation: int) -> int:
+        """Reopen the session's connections on the current DuckDB instance, and return `generation`."""
         self._context.connections.reconnect(self._context.gateway.instance)
         return generation
 

@@ -14,7 +14,7 @@ from .routing import check_is_local
 
 
 def retry(proceed: Handler, context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Make attempts until one has a result or a final error."""
+    """Run the later stages, repeating a statement that resharding, DDL or a lack of memory ended without effect."""
     outer = context.begun
     if outer is not None:
         admission.enter_nested(context, outer[1])

@@ -79,6 +79,10 @@ def check_is_local(context: Context, statement: Statement) -> None:
 def _route_in_cluster(
     proceed: Handler, context: Context, cluster: Cluster, statement: Statement, parameters: Parameters
 ) -> Result:
+    """Run a statement on this node or forward it to the primary.
+
+    If a table turns out to be distributed by now, catch up with the catalog and have the statement run again.
+    """
     from ..cluster.forwarding import forwarding
 
     if not cluster.is_primary:

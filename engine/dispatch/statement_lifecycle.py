@@ -40,7 +40,7 @@ class StatementLifecycle:
     def try_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
     ) -> Result | None:
-        """Run a cached plan like `execute`. Return None, with no effect, if it cannot finish in memory.
+        """Run a cached plan and return its result, or None, with no effect, if it cannot finish in memory.
 
         It never waits or raises, so an event loop may call it.
         """
@@ -69,7 +69,10 @@ class StatementLifecycle:
     def run_cached(
         self, plan: CachedPlan, parameters: Parameters, arrow: WantsArrow | None = None
     ) -> Task[Result | None]:
-        """Run a cached plan like `try_cached`, but as a cancelable task that may wait. Raises errors.Error."""
+        """Run a cached plan as a cancelable, monitored task that may wait. Raises errors.Error.
+
+        The result is None if the plan declines, and the statement must pass the pipeline.
+        """
         if plan.task is None:
             return None
         context = self.context

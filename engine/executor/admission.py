@@ -51,7 +51,7 @@ _INSERTS_VALUES = regex(r"(?i)\s*insert\s[^()]*?(?:\([^()]*\)\s*)?\bvalues\s*\("
 
 
 def _spreads(_gateway: Gateway) -> BoundedCache[tuple[int, int], int]:
-    """A database caches the results of `_spread` by catalog version and shape."""
+    """Create a database's cache that says, by catalog version and shape, which statements are scans."""
     return BoundedCache(MAX_SHAPES)
 
 
@@ -91,12 +91,15 @@ def admit(context: Context, statement: Statement) -> None:
 
 
 def is_scan(context: Context, statement: Statement) -> bool:
-    """Return whether a statement of the session needs a slot."""
+    """Return whether a statement counts as a scan, and so needs a slot from admission control."""
     return _classify(context, statement)[1] > 0
 
 
 def _classify(context: Context, statement: Statement) -> tuple[int, int]:
-    """Return the hash of a statement's shape, and its `_spread`."""
+    """Return the hash of a statement's shape, and the cached multiplier of its admission slots.
+
+    The multiplier (`_spread`) is 0 if the statement is not a scan.
+    """
     sql, gateway = statement.written, context.gateway
     if _is_internal(context) or _INSERTS_VALUES.match(sql, 0, _HEAD_CHARS) or not _HAS_SOURCE.search(sql):
         return 0, 0
@@ -140,10 +143,12 @@ def _spread(context: Context, statement: Statement) -> int:
 
 
 def _is_system(gateway: Gateway, name: tuple[str, ...]) -> bool:
+    """Return whether a name has a system prefix, such as `pg_` or `duckdb_`, and is not a user's table."""
     return any(part.startswith(_SYSTEM_PREFIXES) for part in name[-2:]) and gateway.find_placed(name) is None
 
 
 def _keys(table: Table) -> list[tuple[str, ...]]:
+    """Return the column lists of a table's primary key and of its plain unique keys."""
     return [table.primary_key, *(key.columns for key in table.unique_keys if key.is_plain)]
 
 

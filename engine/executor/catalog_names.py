@@ -62,4 +62,5 @@ class CatalogNames:
 
 @cached_by_text
 def words_of(text: str) -> frozenset[str]:
+    """Return the set of lowercase words in a text, including those in strings and comments."""
     return frozenset(_WORD.findall(text.lower()))

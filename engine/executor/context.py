@@ -201,6 +201,7 @@ class Context:
         self._run = run
 
     def _follow_transactions(self) -> None:
+        """Hook this session's layout check, catalog version check and read lock policy into its transactions."""
         self.connections.transactions.check_layout = partial(layout_changes.check, self)
         self.connections.transactions.check_version = partial(layout_changes.check_version, self)
         self.connections.transactions.on_read_lock = self._on_read_lock
@@ -233,6 +234,7 @@ class Context:
 
     @has_own_state.setter
     def has_own_state(self, value: bool) -> None:
+        """Set whether the gateway connection has state that a new one would lack, such as temporary tables."""
         self._has_own_state = value
 
     @property

@@ -45,7 +45,7 @@ _MAY_READ = ROW_WRITES | {
 
 
 def is_guarded(context: Context, table: Table) -> bool:
-    """Return whether writes to a table are restricted by `check_write`."""
+    """Return whether a table is a materialized view or, unless this session is a subscriber, a mirror."""
     catalog = context.gateway.catalog
     is_view = table.key in catalog.options and bool(catalog.options[table.key].query)
     return is_view or (

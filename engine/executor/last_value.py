@@ -34,7 +34,7 @@ _MAY_USE_DEFAULTS = frozenset(
 
 
 def with_value(context: Context, sql: str) -> str:
-    """Return the statement with the session's value for each placeholder. Raises errors.Error."""
+    """Return SQL with each `lastval()` replaced by the session's last sequence value. Raises errors.Error."""
     statement = Statement(sql)
     if (
         statement.kind not in ROW_STATEMENTS
@@ -94,6 +94,7 @@ def _calls_sequence(context: Context, sql: str) -> bool:
 
 
 def _uses_defaults(context: Context, statement: Statement) -> bool:
+    """Return whether a write may evaluate a column default that advances a sequence."""
     kind = statement.kind
     table = context.gateway.find_placed(statement.target or ("",)) if kind in _MAY_USE_DEFAULTS else None
     if table is None or not sequence_defaults(context.gateway, table, ()):

@@ -56,4 +56,5 @@ def in_dialect(context: Context, dialect: Dialect) -> Iterator[None]:
 
 
 def _identities(catalog: Catalog) -> set[tuple[object, ...]]:
+    """Return the owning table, sequence key and identity kind of each identity column."""
     return {(one.owner, one.key, one.identity) for one in catalog.sequences if one.identity}

@@ -128,6 +128,7 @@ def check_seen(context: Context, transaction: Transaction, statement: Statement)
 
 
 def _check_not_redefined(context: Context, statement: Statement) -> None:
+    """Raise SerializationError if a statement uses an object that DDL changed after the snapshot was taken."""
     transaction = context.connections.transactions.current
     if transaction is None or not transaction.redefined or statement.kind in _READ_NOTHING:
         return
@@ -298,5 +299,6 @@ def _check_exists(context: Context, statement: Statement, catalog: Catalog) -> N
 
 
 def _relations(catalog: Catalog) -> set[tuple[str, ...]]:
+    """Return the lowercase (schema, name) of all tables and views in a catalog."""
     views = {one.key[1:] for one in catalog.definitions if one.kind == "VIEW"}
     return {*views, *(table.key for table in catalog.listed_tables())}

@@ -91,6 +91,7 @@ class _Index:
         self._objects = _Objects(gateway.catalog)
 
     def current(self) -> _Objects:
+        """Return the index of the current catalog's objects, rebuilding it if they have changed."""
         objects, catalog = self._objects, self._gateway.catalog
         if not objects.are_of(catalog):
             objects = self._objects = _Objects(catalog)
@@ -98,7 +99,7 @@ class _Index:
 
 
 def lock_used(context: Context, statement: Statement, *, reads: bool = False) -> None:
-    """Lock the tables of a statement, as `SessionTransactions.lock_tables` does. Raises errors.Error."""
+    """Lock the tables that a statement may use against concurrent DDL. Raises errors.Error."""
     context.connections.transactions.lock_tables(partial(uses_of, context, statement), reads=reads)
 
 
@@ -150,7 +151,7 @@ def targets_of(statement: Statement) -> list[Name]:
 
 
 def nested_writes(statement: Statement) -> list[Statement]:
-    """Return the texts of the writes in a statement's WITH clause."""
+    """Return the DML statements in a statement's WITH clause."""
     return statement.nested_writes if statement.kind in _MAY_HAVE_DML else []
 
 
@@ -161,7 +162,7 @@ def key_of(gateway: Gateway, name: Name) -> Key:
 
 
 def reach_of(gateway: Gateway, key: Key) -> Reach:
-    """Return the indirect effects of a write to a table."""
+    """Return the objects that a write to a table may use through foreign keys and triggers, from a cache."""
     objects = gateway.shared(_Index).current()
     if key not in objects.tables:
         return Reach(Uses(written={key}), has_steps=False)
@@ -171,6 +172,7 @@ def reach_of(gateway: Gateway, key: Key) -> Reach:
 
 
 def _reach(objects: _Objects, first: Key) -> Reach:
+    """Follow foreign keys and triggers from a table, to find all that a write to it may read or write."""
     tables, triggers = objects.tables, triggers_of(objects.catalog)
     written, checked, fired, has_steps = [first], set[Key](), [], False
     for key in written:  # The list grows.
@@ -256,6 +258,7 @@ def with_foreign_texts(context: Context, text: str) -> str:
 
 
 def _union(several: Iterable[Uses]) -> Uses:
+    """Merge several `Uses` into one with all the objects that they read, write and call."""
     read, written, called = set[Key](), set[Key](), set[Key]()
     for one in several:
         read |= one.read
@@ -265,8 +268,10 @@ def _union(several: Iterable[Uses]) -> Uses:
 
 
 def _is_temporary(context: Context, name: Name) -> bool:
+    """Return whether a name is unqualified and refers to a temporary table or view of the session."""
     return len(name) == 1 and name[0].lower() in context.temporaries
 
 
 def _unquoted(identifier: str) -> str:
+    """Return a double-quoted identifier without its quotes and escapes, in lower case."""
     return identifier[1:-1].replace('""', '"').lower()

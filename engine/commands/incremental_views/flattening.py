@@ -114,8 +114,10 @@ class FlatSelect:
         return self.parser.describe(self.selecting(self.parser.sql(expression)))[0].type
 
     def resolve(self, part: Any, scope: Scope, bound: frozenset[str] = frozenset()) -> Any:
-        """Resolve the names in expressions. A column hides an alias. `bound` has the parameters of enclosing
-        lambdas."""
+        """Return a copy of expressions with each name replaced by the resolved expression that it means.
+
+        A column hides an alias. `bound` has the parameters of enclosing lambdas.
+        """
 
         def resolved(node: Node) -> Node | None:
             if node["class"] in ("STAR", "POSITIONAL_REFERENCE"):
@@ -134,6 +136,7 @@ class FlatSelect:
         return replaced(part, resolved)
 
     def _column(self, node: Node, scope: Scope) -> Node:
+        """Resolve a reference to a column, alias or struct field. Refuse unknown or ambiguous names."""
         names = node["column_names"]
         bare = _find(scope.columns, names[0]) or scope.aliases.get(names[0].lower())
         for at in range(min(len(names) - 1, 3)):  # A database and a schema may precede the relation.
@@ -154,6 +157,7 @@ class FlatSelect:
         return node
 
     def _field(self, value: Node, path: Sequence[str]) -> Node:
+        """Return an expression that extracts a path of struct fields from a value. Refuse a huge value."""
         if next(islice(nodes(value), _MAX_NAMED_NODES, None), None):
             raise refusal("a name for so large an expression")
         for name in path:
@@ -162,6 +166,7 @@ class FlatSelect:
         return value
 
     def _select(self, select: Node) -> tuple[Scope, Named]:
+        """Collect a SELECT's tables and conditions, and return its scope and resolved select list."""
         aliases: dict[str, Node] = {}
         visible = {} if self._is_nested or self.tables else aliases
         scope, items = replace(self._from(select["from_table"]), aliases=visible), list[tuple[str, Node]]()
@@ -176,6 +181,7 @@ class FlatSelect:
         return replace(scope, aliases=aliases), items
 
     def _star(self, star: Node, scope: Scope) -> Iterator[tuple[str, Node]]:
+        """Yield the name and expression of each column of a `*`, after EXCLUDE, REPLACE and RENAME."""
         relation = star["relation_name"]
         columns = scope.relations.get(relation.lower()) if relation else scope.columns
         if columns is None:
@@ -197,6 +203,7 @@ class FlatSelect:
                 yield next(renamed, name), _find(replacements, name) or value
 
     def _from(self, node: Node) -> Scope:
+        """Collect the tables and conditions of a FROM item, and return the names that it makes visible."""
         if node["type"] == "JOIN":
             return self._join(node)
         if node["type"] == "SUBQUERY":
@@ -217,6 +224,7 @@ class FlatSelect:
         return Scope(columns, {relation.lower(): columns} if relation else {})
 
     def _subquery(self, query: Node) -> Named:
+        """Merge a subquery of FROM into this SELECT and return its columns, or refuse it if that is unsafe."""
         if query["type"] != "SELECT_NODE" or query["modifiers"] or query["qualify"] or is_grouped(query):
             raise refusal("a subquery with UNION, ORDER BY, LIMIT or QUALIFY below its aggregates")
         _, items = self._select(query)
@@ -236,6 +244,7 @@ class FlatSelect:
         return self.parser.expression(f"CAST({self.parser.sql(value)} AS {self.type_of(value)})")
 
     def _join(self, join: Node) -> Scope:
+        """Collect the tables and conditions of an inner or left join, and return the scope of both sides."""
         if join["ref_type"] not in ("REGULAR", "CROSS", "NATURAL"):
             raise refusal(f"{join['ref_type']} JOIN")
         if join["join_type"] not in ("INNER", "LEFT"):
@@ -264,6 +273,7 @@ class FlatSelect:
 
 
 def _find(columns: Named, name: str) -> Node | None:
+    """Return the expression of the first column with this name, ignoring case, or None."""
     return next((value for one, value in columns if one.lower() == name.lower()), None)
 
 

@@ -50,7 +50,7 @@ _MAX_RELATIONS = 64
 
 
 def view_of(catalog: Catalog, key: Key) -> Definition | None:
-    """Return the view of this folded schema and name."""
+    """Return the definition of the view with this lowercase schema and name, or None."""
     return next((one for one in catalog.definitions if one.key == ("VIEW", *key)), None)
 
 
@@ -71,7 +71,10 @@ class Inliner:
         return tree
 
     def _expand(self, part: Any, schema: str, ctes: Mapping[str, tuple[Node, int]]) -> Any:
-        """Expand any part of a tree. `ctes` maps each visible CTE to its subquery and its number of relations."""
+        """Return a copy of a subtree with its views and CTEs inlined and its tables qualified.
+
+        `ctes` maps each visible CTE to its subquery and its number of relations.
+        """
         if isinstance(part, list):
             return [self._expand(one, schema, ctes) for one in part]
         if not isinstance(part, dict):
@@ -91,7 +94,7 @@ class Inliner:
         return {name: self._expand(one, schema, ctes) for name, one in part.items()}
 
     def _named(self, item: Node) -> Node:
-        """Fix the name of a column that DuckDB names after a subquery, whose text is about to change."""
+        """Give an unnamed select item that has a subquery its text as an alias, so inlining cannot rename it."""
         if (
             item["alias"]
             or item["class"] == "STAR"
@@ -101,6 +104,7 @@ class Inliner:
         return item | {"alias": self._parser.sql(item)}
 
     def _relation(self, node: Node, schema: str, ctes: Mapping[str, tuple[Node, int]]) -> Node:
+        """Replace a reference to a CTE, view or table by its subquery or qualified name, keeping its aliases."""
         name = name_in(node)
         found, count = ctes.get("" if name[1:] else name[0].lower(), (None, 1))
         self._relation_count += max(count, 1)
@@ -113,6 +117,7 @@ class Inliner:
         }
 
     def _find(self, name: tuple[str, ...], schema: str) -> Node:
+        """Return the FROM item that a name means: a qualified table, or a view's query. Refuse anything else."""
         gateway, catalog, last = self._gateway, self._gateway.catalog, name[-1].lower()
         if not name[1:] and schema != "main" and (RELATION, schema, last) in catalog.objects():
             if (RELATION, "main", last) in catalog.objects():  # The older one may be meant.
@@ -129,9 +134,11 @@ class Inliner:
         raise refusal(f'"{name[-1]}", which is not a table or view of the database')
 
     def _subquery(self, query: Node) -> Node:
+        """Wrap a query's tree in a subquery node that can stand in FROM."""
         return self._parser.relation("(SELECT 1)") | {"subquery": {"node": query, "named_param_map": []}}
 
     def _check(self, node: Node) -> None:
+        """Record a node's name, and refuse recursive CTEs, samples, macros and functions that may be volatile."""
         *path, name = [part.lower() for part in name_in(node)] or [""]
         self.names.add(name)
         if construct := _REFUSED_NODES.get(str(node.get("type"))):

@@ -42,6 +42,7 @@ def maintain(gateway: Gateway, session: PrimarySession, key: Key) -> int:
 
 
 def _compact(gateway: Gateway, session: PrimarySession, storage: CoreStorage) -> int:
+    """Fold a core's pending deltas into its state table, and return how many were removed."""
     any_delta = " UNION ALL ".join(
         f"(SELECT 1 FROM {full_name(name)} LIMIT 1)" for name in storage.deltas.values()
     )
@@ -104,6 +105,7 @@ def _missing(gateway: Gateway, key: Key, slot: str) -> CoreStorage | None:
 
 
 def _build(gateway: Gateway, session: PrimarySession, key: Key, slot: str) -> int:
+    """Create a core's delta tables and compute its state, unless built. Return the number of deltas removed."""
     if (before := _missing(gateway, key, slot)) is None:
         return 0
     _take_settings(gateway, session, before)
@@ -145,6 +147,7 @@ def _create(
     source: Table,
     sort_key: SortKey = (),
 ) -> None:
+    """Create a state or delta table in the databases that store `source`, unless it exists."""
     if gateway.catalog.listed_table(SCHEMA, name) is not None:
         return
     listed = ", ".join(columns)
@@ -170,6 +173,7 @@ def _fold(session: PrimarySession, storage: CoreStorage, name: str, *, is_whole:
 
 
 def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) -> int:
+    """Lock the state table, write its new rows, delete the deltas that they cover, and return their number."""
     state = merge.state
     session.execute(f"LOCK TABLE {state}")
     session.execute(
@@ -188,10 +192,12 @@ def _move_deltas(session: PrimarySession, merge: DeltaMerge, *, is_whole: bool) 
 
 
 def _ids(session: PrimarySession, condition: str) -> list[int]:
+    """Return the ids of the rows in the compaction's temporary table that meet a condition."""
     return [id_ for (id_,) in session.execute(f"SELECT id FROM {_WORK} WHERE {condition}").fetchall()]
 
 
 def _delete(session: PrimarySession, table: str, column: str, ids: Sequence[int]) -> int:
+    """Delete a table's rows with these ids in batches, and return how many were deleted."""
     sql = f"DELETE FROM {table} WHERE {column} IN (SELECT unnest(?::BIGINT[]))"
     return sum(
         session.execute(sql, [ids[at : at + _BATCH_IDS]]).rowcount for at in range(0, len(ids), _BATCH_IDS)

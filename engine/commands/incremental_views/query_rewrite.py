@@ -34,7 +34,10 @@ _Run = Callable[[Statement], Result]
 def run_on_stored_rows(
     context: Context, statement: Statement, parameters: Parameters, run: _Run
 ) -> Result | None:
-    """Run a statement on stored rows, or return None if it is to run as it is. Raises errors.Error."""
+    """Run a statement on the stored rows of incremental views, and return its result.
+
+    None means that the caller must run it as written. Raises errors.Error.
+    """
     catalog, written = context.gateway.catalog, statement.written.lower()
     if catalog.uncommitted is not None or context.has_own_macros or SCHEMA in written:
         return None
@@ -90,6 +93,7 @@ def _split(statement: Statement) -> tuple[str, str, str] | None:
 
 
 def _statement(substitution: Substitution, sql: str, *, may_fail: bool) -> Statement:
+    """Return the statement with each core's slot replaced by the query that reads its state and deltas."""
     return cached_statement(
         filled(sql, {slot: one.read_sql(may_fail=may_fail) for slot, one in substitution.cores.items()})
     )
@@ -103,6 +107,7 @@ def _is_captured(context: Context, substitution: Substitution) -> bool:
 def _run_query(
     context: Context, substitution: Substitution, sql: str, run: _Run, can_retry: bool
 ) -> Result | None:
+    """Run a query on stored rows, trying the faster form first. Return None if the original must run instead."""
     # The form that may fail does not read the view's table, so it plans faster and flushes none of that table's writes.
     for may_fail in (True, False) if can_retry else (False,):
         # A group is dirty, an expression fails for a row that is gone, or the job has replaced the tables.
@@ -122,7 +127,10 @@ def _run_query(
 def _run_write(
     context: Context, substitution: Substitution, sql: str, run: _Run, can_retry: bool
 ) -> Result | None:
-    """Run a statement that has effects in a transaction, which concurrent DDL on a view's tables aborts."""
+    """Run a write or COPY TO that reads stored rows. Return None if the original must run instead.
+
+    A write runs in a transaction, which concurrent DDL on a view's tables aborts.
+    """
     statement, was_secured = _statement(substitution, sql, may_fail=False), context.is_secured
     replaced = (
         context.gateway.find_listed(statement.name) if statement.kind is StatementKind.CREATE_TABLE else None

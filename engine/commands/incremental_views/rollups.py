@@ -69,11 +69,13 @@ def rollup_tables(gateway: Gateway, key: Key) -> list[str]:
 
 
 def _rollup_tables_in(gateway: Gateway, sql: str) -> list[str]:
+    """Return the sorted, qualified names of the rollup tables that the SQL refers to."""
     rollups = {key for key, one in gateway.catalog.options.items() if one.rollup_of}
     return sorted({user_table(one) for one in _tables_in(gateway, sql) if one.key in rollups})
 
 
 def _tables_in(gateway: Gateway, sql: str) -> list[Table]:
+    """Return the catalog's tables that the SQL names directly, without following views."""
     relations = (one.name for one in references_in(sql).names if one.sort is ReferenceKind.RELATION)
     return [table for table in map(gateway.find_listed, relations) if table is not None]
 
@@ -99,10 +101,12 @@ def _expiring_source(catalog: Catalog, core: Core) -> Source:
 
 
 def _unused_names(catalog: Catalog, view: Definition) -> Iterator[str]:
+    """Yield the free, qualified names for a view's rollup tables: `<view>_expired`, `<view>_expired1`, …."""
     for name in (f"{view.name}_expired{at or ''}" for at in count()):
         if (RELATION, view.schema.lower(), name.lower()) not in catalog.objects():
             yield f"{quote_identifier(view.schema)}.{quote_identifier(name)}"
 
 
 def _refusal(construct: str, hint: str) -> NotSupportedError:
+    """Return the error for a construct that a view with `keep_expired` cannot use."""
     return NotSupportedError(f"a view with keep_expired cannot use {construct}", hint=hint)

@@ -96,6 +96,7 @@ class SelectRewriter:
         return all(self._output(one) or signature(self._resolve(one)) in listed for one in orders)
 
     def _grouping(self) -> list[Node]:
+        """Return the resolved expressions that the SELECT groups by, also through DISTINCT, ALL or positions."""
         select = self._select
         if not is_grouped(select):
             return self._items if self._is_grouped else []
@@ -113,9 +114,11 @@ class SelectRewriter:
         ]
 
     def _resolve(self, part: Any) -> Any:
+        """Return expressions with their column names and aliases resolved in the SELECT's scope."""
         return self._flat.resolve(part, self._flat.scope)
 
     def _over_keys(self, expression: Node) -> Node:
+        """Rewrite an expression over the core's key columns, or refuse it. Ungrouped SELECTs add missing keys."""
         found = self._builder.over_keys(expression)
         if found is None and not self._is_grouped:
             for column in filter(is_column, nodes(expression)):
@@ -129,12 +132,13 @@ class SelectRewriter:
         return found
 
     def _group_column(self, expression: Node) -> Node | None:
+        """Return a reference to the grouping column `g<n>` that equals an expression, or None if none does."""
         wanted = signature(expression)
         found = (at for at, one in enumerate(self._groups) if signature(one) == wanted)
         return next((self._parser.expression(f"{GROUPS}.g{at}") for at in found), None)
 
     def _stored(self, part: Any) -> Any:
-        """Translate resolved expressions that are evaluated after grouping."""
+        """Rewrite expressions that follow grouping so that they read the core's stored keys and aggregates."""
 
         def stored(node: Node) -> Node | None:
             if not self._is_grouped:
@@ -151,7 +155,10 @@ class SelectRewriter:
         return replaced(part, stored)
 
     def _in_having(self, node: Node) -> Node | None:
-        """Translate a part of HAVING, where an alias hides a column that is neither grouped nor aggregated."""
+        """Rewrite a node of HAVING to read stored rows, or return None to have its children rewritten.
+
+        In HAVING, an alias hides a column that is neither grouped nor aggregated.
+        """
         resolved, names = self._resolve(node), column_names(node)
         is_grouping = has_columns(resolved) and self._group_column(resolved) is not None
         if not (names or is_grouping or is_aggregate(node) or node["class"] == "LAMBDA"):
@@ -165,6 +172,7 @@ class SelectRewriter:
         return found
 
     def _is_alias(self, node: Node) -> bool:
+        """Return whether a node is an unqualified name that the select list defines as an alias."""
         return len(names := column_names(node)) == 1 and names[0] in self._flat.scope.aliases
 
     def _output(self, node: Node) -> Node | None:
@@ -180,6 +188,7 @@ class SelectRewriter:
         return self._parser.expression(str(found[0] + 1)) if found else None
 
     def _in_modifier(self, node: Node) -> Node:
+        """Rewrite an expression of ORDER BY, DISTINCT ON or LIMIT as an output position, or over stored rows."""
         found: Node = self._output(node) or self._stored(self._resolve(node))
         return found
 

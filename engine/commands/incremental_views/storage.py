@@ -71,7 +71,7 @@ class CoreStorage:
         return settings if self.core.is_zoned else without_time(settings)
 
     def merge(self, state: str) -> DeltaMerge:
-        """Return the writer of queries for a state table of this name."""
+        """Return the `DeltaMerge` that generates SQL to merge the core's deltas with the named state table."""
         return DeltaMerge(
             self.core, full_name(state), {key: full_name(name) for key, name in self.deltas.items()}
         )
@@ -134,6 +134,7 @@ class IncrementalViews:
         return views
 
     def _load(self, catalog: Catalog, key: Key) -> StoredView:
+        """Build a view's `StoredView` for a catalog, analyzing its query again only if a dependency changed."""
         view, options = view_of(catalog, key), catalog.options.get(key)
         if view is None or options is None:
             raise ProgrammingError(f'materialized view "{key[1]}" does not exist', sqlstate="42P01")

@@ -57,8 +57,10 @@ class Substitution:
         self._expansions = 0
 
     def with_matches(self, query: str, parameters: Parameters) -> str:
-        """Rewrite the SELECTs of a query that cores answer. The smallest core is likely the one with the fewest
-        keys."""
+        """Return the query with the SELECTs that a view's core can answer rewritten to read that core.
+
+        Cores with fewer keys are preferred, since they are likely smaller.
+        """
         context, views = self._context, self._shared.all()
         grouped = [(key, one) for key, view in views.items() for one in view.cores if one.core.is_grouped]
         read = used_names(
@@ -139,6 +141,7 @@ class Substitution:
         return None if (body := self.with_views(query)) == query else body
 
     def _use(self, view: Key, cores: Collection[CoreStorage]) -> None:
+        """Record that the rewritten query reads this view and these cores."""
         self.views.add(view)
         self.cores |= {one.slot: one for one in cores}
 
@@ -155,6 +158,7 @@ class Substitution:
         return found
 
     def _is_hidden(self, definition: ViewDefinition) -> bool:
+        """Return whether a temporary object of the session shadows a name that the definition uses."""
         return not definition.names.isdisjoint(self._context.temporaries)
 
     def _can_read(self, storage: CoreStorage) -> bool:

@@ -53,7 +53,7 @@ class Parser:
         self._described: dict[str, tuple[Column, ...]] = {}
 
     def query(self, sql: str) -> Node:
-        """Parse a query."""
+        """Return DuckDB's syntax tree of a SELECT, which is cached. Refuse other statements."""
         if sql not in self._parsed:
             tree = duck.syntax_tree(self.connection, sql)
             if tree["error"]:
@@ -88,7 +88,7 @@ class Parser:
         return self.query_sql(query).removeprefix("SELECT ")
 
     def rows(self, sql: str) -> list[Row]:
-        """Run a statement. One that does not bind has something that was not understood, and is refused."""
+        """Run a statement and return its rows. One that does not bind was not understood, and is refused (0A000)."""
         try:
             return duck.rows(self.connection, sql, parameters_in(sql, self._parameters))
         except ProgrammingError as error:
@@ -102,6 +102,7 @@ class Parser:
 
 
 def _depth(part: Any) -> int:
+    """Return how many levels of dicts and lists a syntax tree has."""
     depth, level = 0, [part]
     while level:
         inner = (one for outer in level for one in (outer.values() if isinstance(outer, dict) else outer))

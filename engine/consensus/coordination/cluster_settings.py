@@ -46,7 +46,7 @@ class ClusterSettings:
 
     @classmethod
     def of(cls, values: Mapping[str, str]) -> ClusterSettings:
-        """Parse stored setting values, using the defaults for missing ones. See `with_defaults`."""
+        """Parse stored setting values, using the defaults for missing or invalid ones."""
         known = with_defaults(values)
 
         def seconds(name: str) -> float:
@@ -71,6 +71,7 @@ def with_defaults(values: Mapping[str, str]) -> dict[str, str]:
 
 
 def _known(setting: Setting, value: str | None) -> str:
+    """Return a setting's normalized value, or its default if the value is None or invalid."""
     try:
         return setting.default if value is None else setting.checked(value)
     except ProgrammingError:

@@ -115,7 +115,7 @@ def encode_command(action: Action, retry: Retry | None = None) -> bytes:
 
 
 def decode_command(data: bytes) -> tuple[Action, Retry | None]:
-    """Parse the output of `encode_command`. Raises InternalError for anything else."""
+    """Parse a logged command into its action and its retry id, if any. Raises InternalError if unreadable."""
     try:
         version, guard, fields = json.loads(data)
         if version != FORMAT:
@@ -141,7 +141,7 @@ def encode_result(result: Result) -> bytes:
 
 
 def decode_result(data: bytes) -> Result:
-    """Parse the output of `encode_result`."""
+    """Parse the serialized result of a command into an `Outcome`, a `Number` or `Refused`."""
     match json.loads(data):
         case ["outcome", succeeded, revision, found]:
             responses = tuple(Response(tuple(map(entry, entries)), deleted) for entries, deleted in found)
@@ -177,7 +177,7 @@ def text(data: bytes) -> str:
 
 
 def untext(data: str) -> bytes:
-    """Convert the output of `text` back to bytes."""
+    """Convert a JSON string of the code points 0 to 255 back to the bytes that it stands for."""
     return data.encode("latin-1")
 
 
@@ -194,12 +194,13 @@ def entry_fields(entry: KeyValue) -> list[object]:
 
 
 def entry(fields: Sequence[Any]) -> KeyValue:
-    """Rebuild a key-value entry from the output of `entry_fields`."""
+    """Rebuild a key-value entry from its list of JSON values."""
     key, value, *numbers = fields
     return KeyValue(untext(key), untext(value), *numbers)
 
 
 def _action_fields(action: Action) -> list[object]:
+    """Return an action as a list of JSON values that begins with its kind."""
     match action:
         case Commit(transaction):
             compare = [_compare_fields(each) for each in transaction.compare]
@@ -218,6 +219,7 @@ def _action_fields(action: Action) -> list[object]:
 
 
 def _action(kind: str, *fields: Any) -> Action:
+    """Rebuild an action from its kind and its JSON fields."""
     if kind == "commit":
         compare, then, otherwise = fields
         return Commit(
@@ -232,17 +234,20 @@ def _action(kind: str, *fields: Any) -> Action:
 
 
 def _compare_fields(compare: Compare) -> list[object]:
+    """Return a transaction's condition as JSON values: key, aspect, relation and operand."""
     operand = compare.operand
     shown = text(operand) if isinstance(operand, bytes) else operand
     return [text(compare.key), compare.aspect.value, compare.relation.value, shown]
 
 
 def _compare(key: str, aspect: str, relation: str, operand: int | str) -> Compare:
+    """Rebuild a transaction's condition from its JSON fields."""
     wanted = untext(operand) if isinstance(operand, str) else operand
     return Compare(untext(key), Aspect(aspect), Relation(relation), wanted)
 
 
 def _operation_fields(operation: Operation) -> list[object]:
+    """Return a Put, Delete or Get as a list of JSON values that begins with its kind."""
     match operation:
         case Put(key, value, lease):
             return ["put", text(key), text(value), lease]
@@ -253,6 +258,7 @@ def _operation_fields(operation: Operation) -> list[object]:
 
 
 def _operation(kind: str, key: str, *fields: Any) -> Operation:
+    """Rebuild a Put, Delete or Get from its JSON fields."""
     if kind == "put":
         value, lease = fields
         return Put(untext(key), untext(value), lease)

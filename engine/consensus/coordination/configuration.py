@@ -61,7 +61,10 @@ class ClusterConfiguration:
         return self._change(Put(_SETTING + name.encode(), value.encode()), based_on, timeout_s)
 
     def reset(self, name: str, *, based_on: int | None = None, timeout_s: float = TIMEOUT_S) -> Configuration:
-        """Reset a setting to its default, and return the new configuration. Arguments and errors are as for `set`."""
+        """Reset a setting to its default, and return the new configuration. Raises StoreUnavailableError.
+
+        If `based_on` is given and is no longer the latest version, this raises SerializationError.
+        """
         return self._change(Delete(_SETTING + name.encode()), based_on, timeout_s)
 
     def follow(self) -> Mirror[Configuration]:
@@ -69,6 +72,10 @@ class ClusterConfiguration:
         return Mirror(self._store, PREFIX, _configuration)
 
     def _change(self, operation: Operation, based_on: int | None, timeout_s: float) -> Configuration:
+        """Apply a put or delete, increment the version, and return the new configuration.
+
+        Raises SerializationError if `based_on` is given and is no longer the latest version.
+        """
         is_latest = () if based_on is None else (Compare(_CHANGES, Aspect.VERSION, Relation.EQUAL, based_on),)
         changing = Transaction(is_latest, (operation, Put(_CHANGES, b""), Get(PREFIX, prefix=True)))
         outcome = self._store.commit(changing, timeout_s=timeout_s)
@@ -81,6 +88,7 @@ class ClusterConfiguration:
 
 
 def _configuration(entries: Iterable[KeyValue]) -> Configuration:
+    """Build a `Configuration` from the store's setting keys and its change counter."""
     by_key = {entry.key: entry for entry in entries}
     changes = by_key.pop(_CHANGES, None)
     return Configuration(

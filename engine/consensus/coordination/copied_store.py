@@ -49,11 +49,13 @@ class CopiedStore(Store):
         self._copying = MirrorThread("store-copy", lambda: Mirror(store, b"", tuple), self._save_copy)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        """Return a key's entry or None, from the local copy if `serializable`, and otherwise from the store."""
         if serializable:
             return next((entry for entry in self._copy if entry.key == key), None)
         return self._store.get(key, timeout_s=timeout_s)
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        """List the entries under a prefix, from the local copy if `serializable`, and otherwise from the store."""
         if serializable:
             copy = self._copy
             revision = max((entry.mod_revision for entry in copy), default=0)
@@ -61,21 +63,27 @@ class CopiedStore(Store):
         return self._store.list(prefix, timeout_s=timeout_s)
 
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
+        """Run a transaction in the wrapped store and return its outcome. The copy follows asynchronously."""
         return self._store.commit(transaction, timeout_s=timeout_s)
 
     def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
+        """Create a lease in the wrapped store and return it."""
         return self._store.grant(ttl_s, timeout_s=timeout_s)
 
     def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """Renew a lease in the wrapped store for its full TTL."""
         self._store.keep_alive(lease, timeout_s=timeout_s)
 
     def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """End a lease in the wrapped store, which deletes its keys."""
         self._store.revoke(lease, timeout_s=timeout_s)
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        """Return a watch on the wrapped store's changes under a prefix, starting at a revision."""
         return self._store.watch(prefix, from_revision)
 
     def close(self) -> None:
+        """Close the wrapped store, and stop the thread that copies it."""
         self._store.close()
         self._copying.close()
 
@@ -108,6 +116,7 @@ class CopiedStore(Store):
         return bool(puts)
 
     def _save_copy(self, entries: tuple[KeyValue, ...]) -> None:
+        """Replace the copy in memory and on disk, unless the entries are older or belong to another cluster."""
         if cluster_of(entries) != self._cluster or _is_older(entries, self._copy):
             return
         self._copy = entries

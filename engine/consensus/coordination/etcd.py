@@ -77,17 +77,20 @@ class EtcdStore(Store):
         self._watches = Watches(self._gateway)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        """Read a key's entry from etcd, or return None if it is absent. A `serializable` read may be stale."""
         check_key(key)
         body = {**self._range(key, prefix=False), "serializable": serializable}
         entries = self._entries(self._call("kv/range", body, repeatable=True, timeout_s=timeout_s))
         return entries[0] if entries else None
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        """Return etcd's entries under a prefix, with the revision at which they were read."""
         body = {**self._range(prefix, prefix=True), "serializable": serializable}
         answer = self._call("kv/range", body, repeatable=True, timeout_s=timeout_s)
         return Listing(revision_of(answer), self._entries(answer))
 
     def commit(self, transaction: Transaction, *, timeout_s: float = TIMEOUT_S) -> Outcome:
+        """Run a compare-and-set transaction in etcd and return its outcome. A write in doubt is not retried."""
         check_transaction(transaction)
         both = (*transaction.then, *transaction.otherwise)
         body = {
@@ -102,18 +105,21 @@ class EtcdStore(Store):
         return Outcome(answer.get("succeeded", False), revision_of(answer), responses)
 
     def grant(self, ttl_s: float, *, timeout_s: float = TIMEOUT_S) -> Lease:
+        """Create and return an etcd lease, with its TTL rounded up to whole seconds."""
         check_ttl(ttl_s)
         # A retry is harmless, because an orphaned lease expires by itself.
         answer = self._call("lease/grant", {"TTL": math.ceil(ttl_s)}, repeatable=True, timeout_s=timeout_s)
         return Lease(int(answer["ID"]), float(answer["TTL"]))
 
     def keep_alive(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """Renew an etcd lease for its full TTL. Raises LeaseExpiredError if it has ended."""
         answer = self._call("lease/keepalive", {"ID": lease}, repeatable=True, timeout_s=timeout_s)
         # For an expired lease, etcd answers without a TTL.
         if not int(answer["result"].get("TTL", 0)):
             raise lease_expired_error(lease)
 
     def revoke(self, lease: int, *, timeout_s: float = TIMEOUT_S) -> None:
+        """End an etcd lease, which deletes its keys. A lease that has already ended is ignored."""
         try:
             self._gateway.call("/v3/lease/revoke", {"ID": lease}, repeatable=True, timeout_s=timeout_s)
         except RefusedError as error:
@@ -121,9 +127,11 @@ class EtcdStore(Store):
                 raise refused(error) from None
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        """Start and return a watch on etcd's changes under a prefix, from a revision on."""
         return self._watches.begin(self._namespace, self._range(prefix, prefix=True), from_revision)
 
     def close(self) -> None:
+        """Close the connections to etcd and end all watches."""
         self._gateway.close()
         self._watches.close()
 
@@ -142,6 +150,7 @@ class EtcdStore(Store):
             raise refused(error) from None
 
     def _range(self, key: bytes, *, prefix: bool) -> dict[str, Any]:
+        """Return the fields of an etcd request that select one key, or a whole prefix, in the namespace."""
         start = self._namespace + key
         if not prefix:
             return {"key": _text(start)}
@@ -149,6 +158,7 @@ class EtcdStore(Store):
         return {"key": _text(start or b"\0"), "range_end": _text(prefix_end(start) or b"\0")}
 
     def _compare(self, compare: Compare) -> dict[str, Any]:
+        """Convert a transaction's condition to etcd's JSON form."""
         target, name = _TARGETS[compare.aspect]
         operand = compare.operand
         return {
@@ -159,6 +169,7 @@ class EtcdStore(Store):
         }
 
     def _operation(self, operation: Operation) -> dict[str, Any]:
+        """Convert a Put, Delete or Get to the JSON request for an etcd transaction."""
         match operation:
             case Put(key, value, lease):
                 put = {"key": _text(self._namespace + key), "value": _text(value), "lease": lease}
@@ -169,13 +180,16 @@ class EtcdStore(Store):
                 return {"request_range": self._range(key, prefix=prefix)}
 
     def _response(self, response: Mapping[str, Any]) -> Response:
+        """Convert etcd's answer to one operation into a `Response`: the entries read, or the number deleted."""
         if "response_range" in response:
             return Response(entries=self._entries(response["response_range"]))
         return Response(deleted=int(response.get("response_delete_range", {}).get("deleted", 0)))
 
     def _entries(self, answer: Mapping[str, Any]) -> tuple[KeyValue, ...]:
+        """Decode the entries of an etcd range response, removing the namespace from their keys."""
         return tuple(entry_of(each, self._namespace) for each in answer.get("kvs", ()))
 
 
 def _text(data: bytes) -> str:
+    """Encode bytes as base64, as etcd's JSON API requires."""
     return b64encode(data).decode()

@@ -62,6 +62,7 @@ class _NoAnswerError(Exception):
 
 @dataclass(slots=True)
 class _EndPoint:
+    """An `_EndPoint` is the URL of one etcd member, with its pool of idle connections."""
     url: str
     idle: list[http.client.HTTPConnection] = field(default_factory=list)
 
@@ -159,6 +160,7 @@ class Gateway:
             connection.close()
 
     def _best(self) -> _EndPoint:
+        """Return the currently preferred endpoint. Raises InterfaceError if the gateway is closed."""
         with self._lock:
             if self._closed:
                 raise InterfaceError("the coordination store is closed")
@@ -196,6 +198,10 @@ class Gateway:
     def _attempt(
         self, end_point: _EndPoint, path: str, body: Mapping[str, Any], timeout_s: float, token: str = ""
     ) -> Any:
+        """Send a request to one endpoint once, and return its JSON response.
+
+        Raises _NoAnswerError if another endpoint might serve it, and otherwise RefusedError.
+        """
         try:
             connection = self._connect(end_point, min(timeout_s, CONNECT_S))
         except _NetworkError as error:
@@ -223,6 +229,7 @@ class Gateway:
             connection.close()
 
     def _new_connection(self, end_point: _EndPoint, timeout_s: float) -> http.client.HTTPConnection:
+        """Open an HTTP or HTTPS connection to an endpoint, bypassing the pool."""
         address = urlsplit(end_point.url)
         host = address.hostname or ""
         connection: http.client.HTTPConnection
@@ -246,6 +253,7 @@ class Gateway:
         timeout_s: float,
         token: str,
     ) -> Any:
+        """POST a request, put the connection back in the pool, and return the JSON. Raises RefusedError."""
         try:
             connection.sock.settimeout(timeout_s)
             # Pass the timeout on, so that etcd gives up too.
@@ -268,6 +276,7 @@ class Gateway:
         return answer
 
     def _unavailable(self, reason: str, *, outcome_known: bool = True) -> StoreUnavailableError:
+        """Return the error for an unreachable etcd: retryable, or 40003 if a write's outcome is unknown."""
         return StoreUnavailableError(
             "etcd cannot be reached, or has no quorum"
             if outcome_known
@@ -292,6 +301,7 @@ def check_url(url: str) -> None:
 
 
 def _authorization(token: str) -> dict[str, str]:
+    """Return the Authorization header for a login token, or no headers without one."""
     return {"Authorization": token} if token else {}
 
 

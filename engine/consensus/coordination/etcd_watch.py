@@ -68,10 +68,12 @@ class Watches:
             watch.close()
 
     def _all(self) -> list[EtcdWatch]:
+        """Return a list of the watches that have not been garbage collected."""
         with self._lock:
             return list(self._watches)
 
     def _close_stalled_streams(self) -> None:
+        """Probe the endpoints of silent streams until shutdown, and close the streams of unresponsive ones."""
         while not self._closing.wait(QUIET_S):
             answers: dict[str, bool] = {}
             for stream in [watch.stream for watch in self._all()]:
@@ -108,6 +110,7 @@ class EtcdWatch(Watch):
         start_thread(self._follow, name="duckraft-etcd-watch", daemon=True)
 
     def poll(self, timeout_s: float) -> Change | None:
+        """Wait for the next buffered change, or return None on timeout or if closed. Raises CompactedError."""
         deadline = time.monotonic() + timeout_s
         with self._changed:
             while not (self._read or self._error or self._closed):
@@ -124,6 +127,7 @@ class EtcdWatch(Watch):
             raise self._error
 
     def close(self) -> None:
+        """Shut down the watch's stream, and wake its reading and polling threads."""
         with self._changed:
             self._closed = True
             self._changed.notify_all()
@@ -131,6 +135,7 @@ class EtcdWatch(Watch):
                 self.stream.close()
 
     def _follow(self) -> None:
+        """Read etcd's changes into the buffer, reopening broken streams, until the watch is closed or fails."""
         while not (self._closed or self._error):
             wanted = {**self._range, "start_revision": self._next, "progress_notify": True}
             try:
@@ -151,6 +156,7 @@ class EtcdWatch(Watch):
                 self._release(stream)
 
     def _take_all(self, stream: Stream) -> None:
+        """Buffer a stream's changes until it ends. Fail the watch if etcd's revision has gone backwards."""
         with self._changed:
             self.stream = stream
             if self._closed:
@@ -175,6 +181,7 @@ class EtcdWatch(Watch):
                 self._take(change)
 
     def _take(self, change: Change) -> None:
+        """Queue a change for `poll`, waiting while the buffer is full, and advance the revision to resume at."""
         with self._changed:
             while len(self._read) >= _AHEAD and not self._closed:
                 self._changed.wait()
@@ -183,6 +190,7 @@ class EtcdWatch(Watch):
             self._changed.notify_all()
 
     def _cancelled(self, result: Mapping[str, Any]) -> None:
+        """Handle etcd's cancellation of the watch: fail it after a compaction, and otherwise back off."""
         if int(result.get("compact_revision", 0)):
             self._fail(
                 f"cannot watch from revision {self._next}: etcd has compacted up to "
@@ -203,16 +211,19 @@ class EtcdWatch(Watch):
         self._pause(self._refused_s)
 
     def _fail(self, why: str) -> None:
+        """End the watch, so that `poll` raises CompactedError once the buffered changes are delivered."""
         with self._changed:
             self._error = CompactedError(why, hint="List the keys, then watch from the revision after that.")
             self._changed.notify_all()
 
     def _release(self, stream: Stream) -> None:
+        """Detach a finished stream from the watch and close its connection."""
         with self._changed:
             self.stream = None
         stream.release()
 
     def _pause(self, pause_s: float = _PAUSE_S) -> None:
+        """Sleep before the next attempt to open a stream. Closing the watch ends the sleep."""
         with self._changed:
             if not self._closed:
                 self._changed.wait(pause_s)

@@ -95,7 +95,10 @@ class GroupRecords:
         self._store.commit(Transaction(then=tuple(map(_put, groups))), timeout_s=timeout_s)
 
     def form(self, zones: Mapping[str, str], replicas: int, *, timeout_s: float = TIMEOUT_S) -> None:
-        """Create groups for the nodes that are in none, if there are enough. See `new_groups` for the arguments."""
+        """Create groups of `replicas` nodes for the nodes that are in none, if there are at least that many.
+
+        `zones` maps each eligible node to its zone, which is empty if unknown.
+        """
         known = self.read(timeout_s=timeout_s)
         free = [node for node in zones if not any(node in group.nodes for group in known.groups)]
         if len(free) < replicas:
@@ -194,15 +197,18 @@ def no_such_group(name: str) -> ProgrammingError:
 
 
 def _key(name: str) -> bytes:
+    """Return the store key of a group's record, which ignores the case of its name."""
     return _RECORD + name.lower().encode()
 
 
 def _put(group: Group) -> Put:
+    """Return the `Put` that stores a group's record as JSON, without its addresses."""
     fields = {"name": group.name, "id": group.id, "nodes": group.nodes, "is_founded": group.is_founded}
     return Put(_key(group.name), json.dumps(fields | {"is_formed": group.is_formed}).encode())
 
 
 def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group:
+    """Decode a group's stored record, and add the given addresses of its nodes."""
     fields = json.loads(entry.value)
     is_formed = fields.get("is_formed", False)
     return Group(
@@ -211,6 +217,7 @@ def _group(entry: KeyValue, addresses: Mapping[str, str] | None = None) -> Group
 
 
 def _known(entries: Iterable[KeyValue]) -> KnownGroups:
+    """Decode the store's entries into all groups, with their addresses and the nodes with leftover files."""
     records: list[KeyValue] = []
     addresses: dict[str, dict[str, str]] = {}
     left: dict[str, tuple[str, ...]] = {}

@@ -166,6 +166,7 @@ class KeySpace:
         return space
 
     def _do(self, action: Action) -> Result:
+        """Apply a decoded transaction, lease action, tick or session opening, and return its result."""
         match action:
             case Commit(transaction):
                 return self._commit(transaction)
@@ -183,6 +184,7 @@ class KeySpace:
                 return Number(self._sessions.open())
 
     def _commit(self, transaction: Transaction) -> Outcome | Refused:
+        """Run the branch that a transaction's comparisons select, or refuse it if a Put's lease has ended."""
         succeeded = all(self._holds(each) for each in transaction.compare)
         branch = transaction.then if succeeded else transaction.otherwise
         for operation in branch:
@@ -194,12 +196,14 @@ class KeySpace:
         return Outcome(succeeded, self.revision, responses)
 
     def _holds(self, compare: Compare) -> bool:
+        """Return whether a transaction's comparison is true for the current state of its key."""
         found = self._entries.get(compare.key)
         if isinstance(compare.operand, bytes):
             return found is not None and _related(found.value, compare.relation, compare.operand)
         return _related(_number(found, compare.aspect), compare.relation, compare.operand)
 
     def _operate(self, operation: Operation, change: _PendingChange) -> Response:
+        """Run one Put, Delete or Get, add its events to the pending change, and return its response."""
         match operation:
             case Put(key, value, lease):
                 self._put(key, value, lease, change)
@@ -212,6 +216,7 @@ class KeySpace:
                 return Response(self._found(key, prefix))
 
     def _put(self, key: bytes, value: bytes, lease: int, change: _PendingChange) -> None:
+        """Create or overwrite a key, attach it to its lease, and add the event to the pending change."""
         old = self._entries.get(key)
         if old is None:
             insort(self._order, key)
@@ -223,6 +228,7 @@ class KeySpace:
         change.events.append(Event(new))
 
     def _delete(self, keys: Iterable[bytes], change: _PendingChange) -> None:
+        """Remove existing keys, detach them from their leases, and add the events to the pending change."""
         for key in keys:
             old = self._entries.pop(key)
             del self._order[bisect_left(self._order, key)]
@@ -240,11 +246,13 @@ class KeySpace:
         return True
 
     def _finish(self, change: _PendingChange) -> None:
+        """Advance the revision and add a pending change to the history, unless it has no events."""
         if change.events:
             self.revision = change.revision
             self._remember(Change(change.revision, tuple(change.events)))
 
     def _remember(self, change: Change) -> None:
+        """Append a change to the history for watches, and drop the oldest ones that exceed its limits."""
         self._history.append(change)
         self._history_bytes += _size(change)
         # The last change is retained however large it is, so that watchers can get it.
@@ -256,12 +264,14 @@ class KeySpace:
             self.compacted = oldest.revision
 
     def _found(self, key: bytes, prefix: bool) -> tuple[KeyValue, ...]:
+        """Return the entry of a key, if any, or with `prefix` the entries of all keys that begin with it."""
         if prefix:
             return self._under(key)
         found = self._entries.get(key)
         return () if found is None else (found,)
 
     def _under(self, prefix: bytes) -> tuple[KeyValue, ...]:
+        """Return the entries whose keys begin with a prefix, in key order."""
         start, end = bisect_left(self._order, prefix), prefix_end(prefix)
         stop = len(self._order) if end is None else bisect_left(self._order, end)
         return tuple(self._entries[key] for key in self._order[start:stop])
@@ -276,6 +286,7 @@ class _PendingChange:
 
 
 def _number(found: KeyValue | None, aspect: Aspect) -> int:
+    """Return an entry's create revision, mod revision or version, as `aspect` selects; 0 for no entry."""
     if found is None:
         return 0
     match aspect:
@@ -288,6 +299,7 @@ def _number(found: KeyValue | None, aspect: Aspect) -> int:
 
 
 def _related(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
+    """Return whether two values satisfy a comparison operator: =, !=, < or >."""
     match relation:
         case Relation.EQUAL:
             return left == right
@@ -300,4 +312,5 @@ def _related(left: _Ordered, relation: Relation, right: _Ordered) -> bool:
 
 
 def _size(change: Change) -> int:
+    """Return the total bytes of the keys and values in a change."""
     return sum(len(event.entry.key) + len(event.entry.value) for event in change.events)

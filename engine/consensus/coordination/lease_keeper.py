@@ -79,6 +79,7 @@ class RenewedLease:
         self.close()
 
     def _keep(self) -> None:
+        """Renew the lease several times per TTL, until it is closed, expires or is rejected."""
         while self.is_alive() and not self._closing.wait(self.ttl_s / _RENEWALS):
             try:
                 self._renew()
@@ -106,5 +107,6 @@ class RenewedLease:
             return
 
     def _end(self) -> None:
+        """Mark the lease as no longer alive, for good, without contacting the store."""
         with self._lock:
             self._over = True

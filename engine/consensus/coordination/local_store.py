@@ -45,23 +45,28 @@ class LocalStore(CommandStore):
         self._closed = False
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        """Expire the leases that are due, and return the entry for `key`, or None."""
         check_key(key)
         self._advance()
         return self._key_space.get(key)
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        """Expire the leases that are due, and return the entries under a prefix with the current revision."""
         self._advance()
         return self._key_space.list(prefix)
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        """Return a watch on the changes under a prefix, starting at `from_revision`."""
         self._advance()
         return self._key_space.watch(prefix, from_revision)
 
     def close(self) -> None:
+        """End all watches, and make later calls raise InterfaceError."""
         self._closed = True
         self._key_space.close()
 
     def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+        """Apply an action to the in-memory key space, after expiring due leases, and return its result."""
         with self._key_space.lock:
             self._advance()
             result = decode_result(self._key_space.apply(encode_command(action)))

@@ -85,6 +85,7 @@ def _put(
     condition: Compare,
     token: int | None = None,
 ) -> LeasedLock | None:
+    """Write a lock's key under a new lease and return the lock, or return None if `condition` fails."""
     lease = store.grant(ttl_s)
     value = json.dumps({"owner": owner, "ttl_s": lease.ttl_s, "since": since, "role": role}).encode()
     try:
@@ -100,10 +101,12 @@ def _put(
 
 
 def _key(name: str) -> bytes:
+    """Return the store key of a lock, with its name percent-encoded."""
     return PREFIX + quote(name, safe="").encode()
 
 
 def _lock(entry: KeyValue) -> LeasedLock:
+    """Decode a lock's entry. Its fencing token is the revision at which the key was created."""
     fields = json.loads(entry.value)
     name = unquote(entry.key.removeprefix(PREFIX).decode())
     return LeasedLock(

@@ -92,7 +92,11 @@ class Membership:
                 return record
 
     def update(self, member: Member, *, timeout_s: float = TIMEOUT_S) -> Member:
-        """Update a member's address and zone, and return the record. Raises like `join`, also if it was removed."""
+        """Update a member's address and zone, and return the record.
+
+        Raises OperationalError (42710) if it was removed or the name belongs to another node, and
+        StoreUnavailableError.
+        """
         key = _RECORD + member.name.encode()
         while True:
             entry = self.store.get(key, timeout_s=timeout_s)
@@ -155,6 +159,7 @@ class Membership:
 
 
 def _put(record: Member) -> Put:
+    """Return the `Put` that stores a member's record as JSON under its name."""
     fields = {
         "id": record.id,
         "address": record.address,
@@ -166,6 +171,7 @@ def _put(record: Member) -> Put:
 
 
 def _presences(entries: Iterable[KeyValue]) -> tuple[Presence, ...]:
+    """Decode the store's entries into the members, by name, each with its liveness and incarnation."""
     by_key = {entry.key: entry for entry in entries}
     found = []
     for key in sorted(by_key):
@@ -177,6 +183,7 @@ def _presences(entries: Iterable[KeyValue]) -> tuple[Presence, ...]:
 
 
 def _member(entry: KeyValue) -> Member:
+    """Decode a member's stored JSON record into a `Member`."""
     fields = json.loads(entry.value)
     return Member(
         entry.key.removeprefix(_RECORD).decode(),
@@ -189,6 +196,7 @@ def _member(entry: KeyValue) -> Member:
 
 
 def _another_node(name: str) -> OperationalError:
+    """Return the error (42710) for a node whose name belongs to another node or was removed."""
     return OperationalError(
         f'node name "{name}" does not belong to this node, or no longer does',
         sqlstate="42710",
@@ -197,6 +205,7 @@ def _another_node(name: str) -> OperationalError:
 
 
 def _no_such_member(name: str) -> ProgrammingError:
+    """Return the error (42704) for an unknown member name."""
     return ProgrammingError(
         f'member "{name}" does not exist', sqlstate="42704", hint="SHOW MEMBERS lists the members."
     )

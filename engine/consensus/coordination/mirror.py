@@ -75,6 +75,7 @@ class Mirror(Generic[_Value]):
         self.close()
 
     def _begin(self, timeout_s: float) -> Watch:
+        """Reload the local copy from the store, and return a watch that starts at the next revision."""
         listing = self._store.list(self._prefix, timeout_s=timeout_s)
         self._entries = {entry.key: entry for entry in listing.entries}
         return self._store.watch(self._prefix, listing.revision + 1)

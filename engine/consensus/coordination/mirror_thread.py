@@ -46,6 +46,7 @@ class MirrorThread(Generic[_Value]):
         self._thread.join()
 
     def _run(self) -> None:
+        """Poll the mirror until closed, passing each new value to the callback and retrying after errors."""
         is_owed = True
         while not self._closing.is_set():
             try:

@@ -62,5 +62,6 @@ def restore_owner_put(owner: KeyValue) -> Put:
 
 
 def _fields(entries: Iterable[KeyValue]) -> dict[str, Any] | None:
+    """Return the parsed JSON of the owner key among `entries`, or None if it is absent."""
     found = next((entry for entry in entries if entry.key == KEY), None)
     return None if found is None else json.loads(found.value)

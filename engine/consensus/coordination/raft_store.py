@@ -86,25 +86,30 @@ class RaftStore(CommandStore):
         self._thread = start_thread(self._propose_ticks, name="duckraft-store-clock", daemon=True)
 
     def get(self, key: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> KeyValue | None:
+        """Return a key's local entry or None. Unless `serializable`, first catch up with the leader's commits."""
         check_key(key)
         if not serializable:
             self._wait_for_barrier(timeout_s)
         return self._key_space.get(key)
 
     def list(self, prefix: bytes, *, serializable: bool = False, timeout_s: float = TIMEOUT_S) -> Listing:
+        """List the local entries under a prefix. Unless `serializable`, first catch up with the leader."""
         if not serializable:
             self._wait_for_barrier(timeout_s)
         return self._key_space.list(prefix)
 
     def watch(self, prefix: bytes, from_revision: int) -> Watch:
+        """Return a watch on this node's replica of the keys under a prefix, starting at `from_revision`."""
         return self._key_space.watch(prefix, from_revision)
 
     def close(self) -> None:
+        """Stop the lease clock's thread and end all watches. The Raft node keeps running."""
         self._closing.set()
         self._thread.join()
         self._key_space.close()
 
     def _do(self, action: Action, kind: type[ResultT], timeout_s: float) -> ResultT:
+        """Commit an action through Raft and return its result. The session makes retries take effect once."""
         deadline = time.monotonic() + timeout_s
         session = self._session.number or self._open_session(deadline)
         with self._session.command() as (sequence, done_below):
@@ -118,19 +123,23 @@ class RaftStore(CommandStore):
         return expect_result(result, kind)
 
     def _open_session(self, deadline: float) -> int:
+        """Open a session for deduplicating retries through Raft, and return the session number to use."""
         session = expect_result(self._propose(encode_command(OpenSession()), deadline), Number).value
         return self._session.begin(session)
 
     def _propose(self, command: bytes, deadline: float) -> Result:
+        """Propose an encoded command, retrying until the deadline, and return its decoded result."""
         return decode_result(self._retry(lambda left_s: self._node.propose(command, left_s), deadline))
 
     def _wait_for_barrier(self, timeout_s: float) -> None:
+        """Wait until this node has applied everything committed so far, so that a read is linearizable."""
         self._retry(self._node.read_barrier, time.monotonic() + timeout_s)
 
     def _retry(self, ask: Callable[[float], Future[_Answer]], deadline: float) -> _Answer:
-        """Retry `ask` until it succeeds.
+        """Repeat a Raft request until it succeeds, and return its result.
 
-        Raises StoreUnavailableError, whose outcome is known only if that of every attempt is.
+        It gives up at the deadline, or after NO_LEADER_S without a leader. Raises StoreUnavailableError, whose outcome
+        is known only if that of every attempt is.
         """
         outcome_known = True
         reason = "timed out before the first attempt"
@@ -194,7 +203,7 @@ class _Session:
             return self.number
 
     def forget(self, number: int) -> None:
-        """Do not use this session any longer."""
+        """Drop this session number if it is the current one, so that the next command opens a new session."""
         with self._lock:
             if self.number == number:
                 self.number = 0
@@ -215,6 +224,7 @@ class _Session:
 
 
 def _no_answer(reason: str, *, outcome_known: bool) -> StoreUnavailableError:
+    """Return the error for an unanswered request: retryable, or 40003 if a write's outcome is unknown."""
     return StoreUnavailableError(
         "the coordination store has no reachable leader, or no quorum"
         if outcome_known

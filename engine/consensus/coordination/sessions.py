@@ -23,6 +23,7 @@ SESSIONS_MAX = 1024
 
 @dataclass(slots=True)
 class _Session:
+    """A `_Session` caches one client's results by sequence number, from `done_below` on."""
     done_below: int = 0
     results: dict[int, bytes] = field(default_factory=dict)
 
@@ -43,7 +44,10 @@ class Sessions:
         return self._last
 
     def once(self, retry: Retry, do: Callable[[], bytes]) -> bytes:
-        """Return the cached result of a command, or call `do` and cache its result."""
+        """Return the cached result of a command, or call `do` and cache its result.
+
+        The result is `Refused` if the session was evicted or has already acknowledged the command.
+        """
         session = self._sessions.pop(retry.session, None)
         if session is None:
             return encode_result(Refused(session=retry.session))

@@ -301,6 +301,7 @@ def lease_expired_error(lease: int) -> LeaseExpiredError:
 
 
 def _check_branch(operations: Sequence[Operation]) -> None:
+    """Raise ProgrammingError if a branch has an invalid key, puts a key twice, or puts and deletes one."""
     put: set[bytes] = set()
     for operation in operations:
         if not (isinstance(operation, Get | Delete) and operation.prefix):
@@ -317,4 +318,5 @@ def _check_branch(operations: Sequence[Operation]) -> None:
 
 
 def _limit_error(what: str) -> ProgrammingError:
+    """Return the error (54000) for a key, TTL or transaction that exceeds the store's limits."""
     return ProgrammingError(f"the coordination store does not accept {what}", sqlstate="54000")

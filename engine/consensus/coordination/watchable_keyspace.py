@@ -118,9 +118,11 @@ class _KeySpaceWatch(Watch):
         self._read: deque[Change] = deque()
 
     def poll(self, timeout_s: float) -> Change | None:
+        """Wait for the next change, or return None on timeout or if closed. Raises CompactedError."""
         return self._key_space.next_change(self, timeout_s)
 
     def close(self) -> None:
+        """Mark the watch as closed, and wake the thread that polls it."""
         self.closed = True
         self._key_space.wake()
 

@@ -29,16 +29,19 @@ class Candidate:
             )
 
     def tick(self) -> Next | None:
+        """Count down the election timeout. Return PRE_CANDIDATE to campaign again once it expires, else None."""
         self._ticks_left -= 1
         return Next.PRE_CANDIDATE if self._ticks_left <= 0 else None
 
     def wake(self) -> None:
-        """A candidate never quiesces."""
+        """Do nothing, because a candidate never quiesces."""
 
     def hears_leader(self) -> bool:
+        """Return False, because a candidate has no leader."""
         return False
 
     def receive(self, message: Message) -> Next | None:
+        """Count a vote of this round, and return the next role if that decides the election, or else None."""
         if isinstance(message, VoteReply) and message.pre == self._pre:
             (self._granted if message.granted else self._rejected).add(message.sender)
             return self.outcome()

@@ -65,6 +65,7 @@ _COMMON = len(fields(Message))
 
 
 def _getter(class_: type[Message]) -> Callable[[Message], tuple[Any, ...]]:
+    """Return a function that gives a message's fields after the common header as a tuple."""
     names = [field.name for field in fields(class_)[_COMMON:]]
     if len(names) > 1:
         return attrgetter(*names)
@@ -145,6 +146,7 @@ def _varying_body(message: Message) -> tuple[int, list[bytes]]:
 
 
 def _decode_varying(kind: int, common: list[int], data: bytes) -> Message:
+    """Parse a variable-length message: Append, InstallSnapshot, Proposal or ChangeProposal."""
     body = data[_HEADER.size :]
     sender, to, term = common
     match kind:
@@ -168,6 +170,7 @@ def _decode_varying(kind: int, common: list[int], data: bytes) -> Message:
 
 
 def _decode_append(sender: int, to: int, term: int, body: bytes) -> Append:
+    """Parse the body of an Append. Raises Malformed unless it has exactly its consecutive entries."""
     previous_index, previous_term, commit, count = _APPEND.unpack_from(body)
     entries: list[Entry] = []
     at = _APPEND.size
@@ -182,6 +185,7 @@ def _decode_append(sender: int, to: int, term: int, body: bytes) -> Append:
 
 
 def _split_membership(data: bytes, length: int) -> tuple[Membership, bytes]:
+    """Decode the membership in the first `length` bytes, and return it with the remaining bytes."""
     if length > len(data):
         raise Malformed("truncated membership record")
     return decode_membership(data[:length]), data[length:]

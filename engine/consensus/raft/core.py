@@ -111,10 +111,12 @@ class Raft:
 
     @property
     def id(self) -> int:
+        """Return this server's numeric ID in the Raft group."""
         return self._state.id
 
     @property
     def term(self) -> int:
+        """Return this server's current Raft term, which may not be on disk yet."""
         return self._state.term
 
     @property
@@ -129,6 +131,7 @@ class Raft:
 
     @property
     def is_leader(self) -> bool:
+        """Return whether this server has the leader role. It may not know yet that it was deposed."""
         return isinstance(self._role, Leader)
 
     @property
@@ -190,7 +193,10 @@ class Raft:
             self._state.messages.append(Proposal(self.id, self._known_leader(), self.term, data))
 
     def propose_change(self, change: Change) -> None:
-        """Propose a membership change, as with `propose`. The previous change must be committed."""
+        """Propose a membership change, which a follower forwards to the leader and which may be lost.
+
+        The previous change must be committed. Raises Refused.
+        """
         self._wake()
         if isinstance(self._role, Leader):
             self._role.change(change)
@@ -224,11 +230,13 @@ class Raft:
         return self._state.log.compact(index, data, settings.trailing_entries, settings.trailing_bytes_max)
 
     def _wake(self) -> None:
+        """Leave quiescence, if the server is in it, so that heartbeats and timeouts resume."""
         if self._state.is_quiescent:
             self._state.is_quiescent = False
             self._role.wake()
 
     def _known_leader(self) -> int:
+        """Return the ID of the current leader. Raises Refused if none is known."""
         leader = self._state.leader
         if leader is None:
             raise Refused(Reason.NO_LEADER)
@@ -237,7 +245,7 @@ class Raft:
     # Events
 
     def tick(self) -> None:
-        """Advance time by one tick; see Settings."""
+        """Advance time by one tick, which may send heartbeats or start an election. Do nothing if quiescent."""
         if not self._state.is_quiescent:
             self._become(self._role.tick())
 
@@ -362,6 +370,7 @@ class Raft:
                     next_ = None
 
     def _enter_term(self, term: int, vote: int | None) -> None:
+        """Set the current term and vote, and forget the previous leader."""
         state = self._state
         state.term, state.vote, state.leader = term, vote, None
 

@@ -47,7 +47,7 @@ class DiskLog:
     """A `DiskLog` holds the open files of one server."""
 
     def __init__(self, directory: Path, log: SegmentedLog, sync: Callable[[int], None]) -> None:
-        """Use `open`."""
+        """Wrap an open log with empty state. Callers use `open`, which also replays it."""
         self._directory = directory
         self._log = log
         self._sync = sync
@@ -135,14 +135,17 @@ class DiskLog:
         self._log.sync(self._log.last_sequence)
 
     def _append(self, kind: _Record, body: bytes, term: int = 0) -> int:
+        """Append a record of this kind without an fsync, and return its sequence number."""
         return self._log.append(RecordKind.OPERATIONS, "", (bytes([kind]), body), term)
 
     def _append_hard_state(self, state: HardState) -> None:
+        """Append a record of the term, vote and commit index, and remember it as the current hard state."""
         body = _HARD_STATE.pack(state.term, state.vote or 0, state.commit)
         self._hard_state_at = self._append(_Record.HARD_STATE, body, state.term)
         self._hard_state = state
 
     def _append_snapshot(self, snapshot: Snapshot) -> None:
+        """Write a snapshot's file durably, append the record that names it, and forget the entries it replaces."""
         try:
             write_snapshot(self._directory, snapshot, self._sync)
         except OSError as error:
@@ -157,6 +160,7 @@ class DiskLog:
         self._log.truncate(min(needed, self._hard_state_at))
 
     def _remove_all_but(self, index: int) -> None:
+        """Delete all snapshot files except the one at `index`, and any half-written files."""
         kept = snapshot_path(self._directory, index)
         try:
             left = [path for path in self._directory.iterdir() if path.is_file() and path != kept]

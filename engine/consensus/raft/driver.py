@@ -127,7 +127,10 @@ class Application(Protocol):
         ...
 
     def shown(self) -> int | None:
-        """Return the index for `Raft.shows`. Unless it is None, wake the driver whenever it grows."""
+        """Return the last locally visible index, beyond which a leader announces no commit, or None for no limit.
+
+        Unless it is None, wake the driver whenever it grows.
+        """
         ...
 
     def snapshot(self) -> tuple[int, bytes] | None:
@@ -207,7 +210,7 @@ class Driver:
             self.call(lambda raft: raft.hesitate(hesitates))
 
     def advise(self, *, may_quiesce: bool, slack_s: float) -> None:
-        """Pass the failure detector's findings to `Raft.allow_quiescence` and `Raft.tolerate`."""
+        """Pass on from the failure detector whether an idle group may quiesce, and how far to extend timeouts."""
         slack_ticks = round(slack_s / self._tick_s)
         if (may_quiesce, slack_ticks) != self._advice:
             self._advice = may_quiesce, slack_ticks
@@ -215,7 +218,7 @@ class Driver:
             self.call(lambda raft: raft.allow_quiescence(may_quiesce))
 
     def lose_contact(self, server: int) -> None:
-        """Report a lost connection; see `Raft.lose_contact`."""
+        """Report a lost connection to a server, which wakes the core and hastens an election if it was the leader."""
         self.call(lambda raft: raft.lose_contact(server))
 
     def start(self) -> None:
@@ -329,6 +332,7 @@ class Driver:
     # While the driver's thread waits for the disk, other threads do the work that cannot wait.
 
     def _is_writing(self) -> bool:
+        """Return whether a disk write is in progress that has not yet taken long enough to count as stalled."""
         since_s = self._writes_since_s
         return since_s is not None and time.monotonic() - since_s < _DISK_STALL_S
 
@@ -359,6 +363,7 @@ class Driver:
     # The methods below run in the driver's thread.
 
     def _run(self) -> None:
+        """Run the driver's loop of queued calls, ticks and Ready batches, until it is closed or fails."""
         # Before its restart, this server may have heard from a leader that still relies on that (see `silence_s`).
         if self._status.term:
             self._votes_from_s = time.monotonic() + self.silence_s
@@ -379,6 +384,7 @@ class Driver:
             self._end()
 
     def _tick(self) -> None:
+        """Tick the core, or retry the save that found the disk full, and then notify the application."""
         if self._unsaved is None:
             with self._core:
                 self._raft.tick()
@@ -394,10 +400,12 @@ class Driver:
                 self._make(self._calls.get_nowait())
 
     def _make(self, call: Callable[[], None]) -> None:
+        """Run a queued call under the core's lock, ignoring a refusal."""
         with self._core, suppress(Refused):
             call()
 
     def _step(self, message: Message) -> None:
+        """Pass a message to the core. Drop it on a full disk, or if it asks for a vote just after a restart."""
         if self._unsaved is not None:
             return
         if (
@@ -409,6 +417,10 @@ class Driver:
         self._raft.step(message)
 
     def _process_ready(self) -> None:
+        """Persist the next Ready, send its replies and deliver it; then compact the log and publish the status.
+
+        On a full disk, the Ready is kept for another attempt.
+        """
         ready = self._unsaved or self._next_ready()
         if ready is not None:
             writes = bool(ready.hard_state or ready.snapshot or ready.entries)
@@ -446,6 +458,7 @@ class Driver:
         return ready
 
     def _compact(self) -> None:
+        """Replace the start of the log with a snapshot and persist it, if the application offers one."""
         wanted = self._application.snapshot()
         if wanted is not None:
             with self._core:
@@ -456,7 +469,7 @@ class Driver:
     def _save(
         self, hard_state: HardState | None, snapshot: Snapshot | None, entries: Sequence[Entry], *, sync: bool
     ) -> bool:
-        """Persist the arguments. Return False if the disk is full."""
+        """Write the hard state, snapshot and entries to storage. Return False if the disk is full."""
         self._writes_since_s = time.monotonic()
         self._has_written.set()
         try:
@@ -470,6 +483,7 @@ class Driver:
         return True
 
     def _send(self, messages: Sequence[Message]) -> None:
+        """Encode and send messages, notifying the application before one that transfers leadership."""
         for message in messages:
             if isinstance(message, TimeoutNow):
                 self._application.handing_over()
@@ -477,6 +491,7 @@ class Driver:
             self._transport.send(message.to, encode_message(message), in_order=isinstance(message, Append))
 
     def _end(self) -> None:
+        """Mark the driver as ended, run the calls still queued, and notify the application."""
         if not self._closing:
             self._failure = self._failure or "its thread exited because of an internal error"
         with self._end_lock:
@@ -490,6 +505,7 @@ class Driver:
         self._application.ended()
 
     def _present_status(self) -> Status:
+        """Build a fresh `Status` from the core. It names no leader while the disk is full."""
         with self._core:
             raft = self._raft
             role = raft.role
@@ -514,6 +530,7 @@ def _nothing() -> None:
 
 
 def _is_done(change: Change, membership: Membership) -> bool:
+    """Return whether a membership already reflects an addition, promotion or removal."""
     match change.kind:
         case ChangeKind.ADD_LEARNER:
             return change.server in membership.members

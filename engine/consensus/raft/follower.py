@@ -50,6 +50,7 @@ class Follower:
         self._incoming: _Incoming | None = None
 
     def tick(self) -> Next | None:
+        """Count a tick of silence. On timeout, forget the leader, and return PRE_CANDIDATE if this is a voter."""
         self._ticks_silent += 1
         if self._ticks_silent < (self._turn or self._timeout + self._state.slack_ticks):
             return None
@@ -80,9 +81,11 @@ class Follower:
             state.messages.append(HeartbeatReply(state.id, state.leader, state.term, round=0))
 
     def hears_leader(self) -> bool:
+        """Return whether a leader was heard from within the minimum election timeout."""
         return self._state.leader is not None and self._ticks_silent < self._state.settings.election_ticks
 
     def receive(self, message: Message) -> Next | None:
+        """Handle a leader's message and queue any reply. Return CANDIDATE if a voter gets TimeoutNow, else None."""
         match message:
             case Heartbeat():
                 self._hear(message)
@@ -113,6 +116,7 @@ class Follower:
         self._ticks_silent, self._turn = 0, None
 
     def _quiesce(self, message: Quiesce) -> None:
+        """Adopt the idle leader's commit index and stop ticking, or wake the leader if that is not allowed."""
         self._hear(message)
         self._check_has(message.commit)
         self._state.log.commit_to(message.commit)
@@ -132,6 +136,7 @@ class Follower:
             )
 
     def _reply_to_heartbeat(self, message: Heartbeat) -> HeartbeatReply:
+        """Return the reply to a heartbeat, which echoes its ReadIndex round."""
         return HeartbeatReply(self._state.id, message.sender, self._state.term, message.round)
 
     def _append(self, message: Append) -> AppendReply:
@@ -177,6 +182,7 @@ class Follower:
         return AppendReply(state.id, message.sender, state.term, accepted=True, index=message.last_index)
 
     def _restore(self, index: int, term: int, membership: Membership, data: bytes) -> None:
+        """Replace the log with a fully received snapshot, and queue that for the driver to persist."""
         self._incoming = None
         self._state.installed = Snapshot(index, term, membership, data)
         self._state.log.restore(self._state.installed)

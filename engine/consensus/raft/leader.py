@@ -50,10 +50,12 @@ class Leader:
 
     @property
     def _settings(self) -> Settings:
+        """Return the server's current timeouts and flow control limits."""
         return self._state.settings
 
     @property
     def followers(self) -> Mapping[int, Progress]:
+        """Return the replication progress of every other member, including learners, by server ID."""
         return self._followers
 
     @property
@@ -69,6 +71,7 @@ class Leader:
     # Time
 
     def hears_leader(self) -> bool:
+        """Return True, because this server is the leader itself."""
         return True
 
     def wait_again(self) -> None:
@@ -76,11 +79,13 @@ class Leader:
         self._check_ticks_left = self._settings.election_ticks + self._state.slack_ticks
 
     def wake(self) -> None:
+        """Resume after quiescence: restart the idle and CheckQuorum timers, and send heartbeats."""
         self._idle_ticks = 0
         self.wait_again()
         self._send_heartbeats()
 
     def tick(self) -> Next | None:
+        """Send heartbeats or quiesce when due. Return FOLLOWER if no quorum was heard in time, else None."""
         self._idle_ticks = self._idle_ticks + 1 if self._is_idle() else 0
         self._check_ticks_left -= 1
         if self._check_ticks_left <= 0:
@@ -109,6 +114,7 @@ class Leader:
         )
 
     def _quiesce(self) -> None:
+        """Stop ticking, and tell all followers to expect no heartbeats until there is work."""
         state = self._state
         state.is_quiescent = True
         state.messages += [
@@ -190,6 +196,7 @@ class Leader:
     # Messages
 
     def receive(self, message: Message) -> Next | None:
+        """Handle a member's reply or forwarded request, and mark it as active. Always return None."""
         progress = self._followers.get(message.sender)
         if progress is None:
             return None  # The sender is not a member.
@@ -223,16 +230,19 @@ class Leader:
             pass
 
     def _accepted(self, message: AppendReply, progress: Progress) -> None:
+        """Advance a follower's match index and the commit index, and continue a leadership transfer to it."""
         progress.accepted(message.index)
         self.advance_commit()
         if message.sender == self._successor:
             self._hand_over_if_ready(message.sender, progress)
 
     def _rejected(self, message: AppendReply, progress: Progress) -> None:
+        """Move a follower's next index back after it rejected an Append, using its hint to skip whole terms."""
         agreeing, _ = self._state.log.last_agreeing(message.hint_index, message.hint_term)
         progress.rejected(message.index, agreeing)
 
     def _heartbeat_answered(self, message: HeartbeatReply, progress: Progress) -> None:
+        """Count a heartbeat reply towards waiting reads, and resume sending to the follower if it lags."""
         progress.paused = False
         progress.round = max(progress.round, message.round)
         self._serve_reads()
@@ -243,6 +253,7 @@ class Leader:
             self._send_append(message.sender, progress, empty=True)
 
     def _chunk_requested(self, message: SnapshotReply, progress: Progress) -> None:
+        """Send the snapshot chunk at the offset that a follower asks for, unless the request is outdated."""
         snapshot = progress.snapshot
         if (
             snapshot is not None
@@ -253,6 +264,7 @@ class Leader:
             self._send_chunk(message.sender, progress)
 
     def _hand_over_if_ready(self, to: int, progress: Progress) -> None:
+        """Tell the successor to campaign at once (TimeoutNow), if it has the whole log."""
         if progress.match == self._state.log.last_index:
             self._state.messages.append(TimeoutNow(self._state.id, to, self._state.term))
 
@@ -305,6 +317,7 @@ class Leader:
             self._serve_reads()
 
     def _send_heartbeats(self) -> None:
+        """Queue a heartbeat with the commit index and read round for each follower, and restart the timer."""
         state, commit, round_ = self._state, self._state.told, self._reads.round
         self._heartbeat_ticks_left = self._settings.heartbeat_ticks
         for follower, progress in self._followers.items():

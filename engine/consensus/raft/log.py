@@ -144,6 +144,7 @@ class Log:
         self.memberships.truncate(first)
 
     def _note_memberships(self, entries: Sequence[Entry]) -> None:
+        """Add the membership changes among these entries to the log's membership history."""
         changes = [
             (each.index, decode_membership(each.data))
             for each in entries

@@ -97,15 +97,20 @@ class Node:
         return future
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
-        """Change the membership; see `Driver.change_membership`."""
+        """Add, promote or remove a server, and wait until that is committed.
+
+        Raises StoreUnavailableError on timeout, and ProgrammingError if this server is to remove itself.
+        """
         self._driver.change_membership(change, timeout_s)
 
     def _ask(self, future: Future[bytes], call: Callable[[Raft], None]) -> None:
+        """Queue a call for the driver's thread, or fail its future at once if the driver has ended."""
         future.set_running_or_notify_cancel()
         if not self._driver.call(call):
             future.set_exception(unavailable(self._why()))
 
     def _why(self) -> str:
+        """Return why this node has stopped: the driver's failure, or that it was closed."""
         return self._driver.failure or "this member is closed"
 
     # The methods below run in the driver's thread.
@@ -159,6 +164,7 @@ class Node:
             pending.give_up(self._why())
 
     def _propose(self, raft: Raft, future: Future[bytes], command: bytes, deadline_s: float) -> None:
+        """Propose a command under a request number, and register its future, or fail that if Raft refuses."""
         number = self._proposals.next_number()
         try:
             raft.propose(_ENVELOPE.pack(self._origin, number) + command)
@@ -168,6 +174,7 @@ class Node:
             self._proposals.add(number, Caller(future, raft.term, deadline_s))
 
     def _read(self, raft: Raft, future: Future[bytes], deadline_s: float) -> None:
+        """Request a read index and register the future that waits for it, or fail that if Raft refuses."""
         number = self._reads.next_number()
         try:
             raft.read_index(number)

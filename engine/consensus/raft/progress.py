@@ -109,12 +109,13 @@ class Progress:
         self._forget_inflight()
 
     def begin_snapshot(self, snapshot: Snapshot) -> None:
-        """Send this snapshot from its beginning."""
+        """Enter the SNAPSHOT phase, in which this snapshot is to be sent from offset 0."""
         self.phase = Phase.SNAPSHOT
         self.snapshot = snapshot
         self.offset = 0
         self._forget_inflight()
 
     def _forget_inflight(self) -> None:
+        """Forget all unacknowledged batches, which empties the flow control window."""
         self.inflight.clear()
         self.inflight_bytes = 0

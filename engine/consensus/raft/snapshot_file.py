@@ -68,4 +68,5 @@ def read_snapshot(directory: Path, index: int) -> Snapshot:
 
 
 def _damaged(path: Path, problem: str) -> LogDamagedError:
+    """Return the LogDamagedError that names a corrupt snapshot file and its problem."""
     return LogDamagedError(f'the snapshot "{path}" is damaged: {problem}')

@@ -142,6 +142,7 @@ class BoundRelation(FetchMethods):
         return self._preview().box()
 
     def _repr_html_(self) -> str:
+        """Run the query and return its first rows as an HTML table for a notebook."""
         return self._preview().html()
 
     def _repr_mimebundle_(self, **_: object) -> dict[str, str]:
@@ -150,6 +151,7 @@ class BoundRelation(FetchMethods):
         return {"text/plain": preview.box(), "text/html": preview.html()}
 
     def _preview(self, rows: int = PREVIEW_ROWS) -> Preview:
+        """Run the query with a limit of `rows`, and return those rows as a `Preview` for display."""
         query = self._query.cut(rows, 0)
         types = [transport_type(column.type) for column in self._columns]
         if types != [column.type for column in self._columns]:
@@ -204,9 +206,11 @@ class BoundRelation(FetchMethods):
 
     @property
     def _lock(self) -> AbstractContextManager[object]:
+        """Return the connection's context manager that serializes calls and translates their errors."""
         return self._connection._lock
 
     def _rows(self) -> Result:
+        """Return the partly fetched result, running the query first if there is none."""
         self._connection._check_open()
         if self._open is None:
             self._open = self._execute(self._query)
@@ -214,14 +218,17 @@ class BoundRelation(FetchMethods):
 
     @property
     def _is_on_server(self) -> bool:
+        """Return whether the relation's connection is to a server rather than an embedded database."""
         return not isinstance(self._connection._runner.session, Session)
 
     def _rest(self, *, as_arrow: bool) -> Result:
+        """Hand over the partly fetched result, or else run the query. A later fetch runs it again."""
         self._connection._check_open()
         result, self._open = self._open, None
         return result or self._execute(self._query, as_arrow=as_arrow)
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
+        """Run a `Query` with the relation's parameters and frames, and return its unread result."""
         return self._run(query.text, as_arrow=as_arrow)
 
     def _run(self, sql: str, *, as_arrow: bool = False) -> Result:
@@ -232,10 +239,12 @@ class BoundRelation(FetchMethods):
         return connection._run(sql, self._parameters, connection.messages, self._frames, arrow)
 
     def _all(self, sql: str) -> list[Row]:
+        """Run SQL with the relation's parameters and frames, and return all its rows."""
         with self._lock:
             return self._run(sql).fetchall()
 
     def _described(self, query: Query) -> Sequence[Column]:
+        """Return a query's column names and types by DESCRIBE, with error positions relative to the query."""
         try:
             return [Column(row[0], row[1]) for row in self._all(_DESCRIBE + query.text)]
         except Error as error:

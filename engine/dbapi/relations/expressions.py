@@ -27,6 +27,7 @@ _IN_SQL = "Write it in SQL with SQLExpression()."
 
 
 def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expression, Any], Expression]:
+    """Return an `Expression` method for a binary SQL operator. `is_reflected` swaps the operands."""
     def apply(self: Expression, other: Any) -> Expression:
         left, right = (other, self) if is_reflected else (self, other)
         return Expression(f"({operand(left)} {symbol} {operand(right)})")
@@ -35,6 +36,7 @@ def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expressio
 
 
 def _call(function: str) -> Callable[..., Expression]:
+    """Return an `Expression` method that calls an SQL function with the expression as its first argument."""
     def apply(self: Expression, *arguments: Any) -> Expression:
         return FunctionExpression(function, self, *arguments)
 
@@ -152,7 +154,7 @@ class Expression:
         return Expression(f"CAST({self} AS {type_text(type)})")
 
     def try_cast(self, type: Any) -> Expression:  # noqa: A002
-        """Cast like `cast`, but yield NULL for a value that cannot be converted."""
+        """Cast the expression to a type with TRY_CAST, which yields NULL for a value that cannot be converted."""
         return Expression(f"TRY_CAST({self} AS {type_text(type)})")
 
     def collate(self, collation: str) -> Expression:
@@ -201,6 +203,7 @@ class Expression:
         return Expression(f"(CASE{self._open_cases()} ELSE {operand(value)} END)")
 
     def _open_cases(self) -> str:
+        """Return the WHEN clauses so far. Raises InvalidInputException unless this is an extensible CASE."""
         if not self._cases:
             raise InvalidInputException(
                 f"when() and otherwise() must follow CaseExpression() or when(), not {self}"
@@ -222,15 +225,18 @@ def type_text(kind: Any) -> str:
 
 
 def _operands(values: Iterable[Any]) -> str:
+    """Return expressions and constants as a comma-separated SQL list."""
     return ", ".join(map(operand, values))
 
 
 def _columns(given: Any) -> list[Expression]:
+    """Convert a column name, an expression, or a list of those to a list of expressions."""
     several = given if isinstance(given, (list, tuple)) else [given]
     return [one if isinstance(one, Expression) else ColumnExpression(one) for one in several]
 
 
 def _case(before: str, condition: Any, value: Any) -> Expression:
+    """Return a CASE expression with one more WHEN branch after the clauses in `before`."""
     cases = f"{before} WHEN {operand(condition)} THEN {operand(value)}"
     return Expression(f"(CASE{cases} END)", _cases=cases)
 

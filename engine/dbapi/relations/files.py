@@ -94,6 +94,7 @@ def _renamed(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _types(given: Any) -> Any:
+    """Convert the types in a file option's list or mapping to SQL names. Return other values unchanged."""
     if isinstance(given, Mapping):
         return {name: type_text(kind) for name, kind in given.items()}
     return [type_text(kind) for kind in given] if isinstance(given, (list, tuple)) else given

@@ -66,12 +66,14 @@ def literal(value: Any) -> str:
 
 
 def _string(value: str) -> str:
+    """Return a string as an SQL literal, with NUL characters spliced in as `chr(0)`."""
     if "\0" not in value:
         return quote_string(value)
     return "(" + " || chr(0) || ".join(map(quote_string, value.split("\0"))) + ")"
 
 
 def _decimal(value: decimal.Decimal) -> str:
+    """Return a Decimal as an exact DECIMAL literal, or as a DOUBLE if it is not finite or over 38 digits."""
     if not value.is_finite():
         return literal(float(value))
     whole, _, fraction = f"{value.copy_abs():f}".partition(".")

@@ -50,9 +50,11 @@ class _ValuesRelation(Relation):
         return len(self._kept)
 
     def _described(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+        """Return the columns of the stored result, without asking the database."""
         return self._kept_columns
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
+        """Answer a `SELECT *` from the stored rows, up to its limit. Run any other query in the database."""
         if query.items != "*":
             return super()._execute(query, as_arrow=as_arrow)
         return Result(self._kept_columns, "SELECT", rows=self._kept[: query.limit])
@@ -73,9 +75,11 @@ class _ArrowRelation(Relation):
         return len(self._kept)
 
     def _described(self, query: Query) -> Sequence[Column]:  # noqa: ARG002  (there is only its own)
+        """Return the columns of the stored result, without asking the database."""
         return self._kept_columns
 
     def _execute(self, query: Query, *, as_arrow: bool = False) -> Result:
+        """Run a query over the stored Arrow table in a local DuckDB connection, bypassing the session."""
         with ExitStack() as stack:
             connection = stack.enter_context(converter())
             if (zone := zone_of(self._kept.schema)) is not None:
@@ -87,6 +91,7 @@ class _ArrowRelation(Relation):
 
 
 def _items(columns: Sequence[Column]) -> str:
+    """Return a select list that gives `col0`, `col1`, … the types and names of these columns."""
     return ", ".join(
         f"CAST(col{number} AS {column.type}) AS {quote_identifier(column.name)}"
         for number, column in enumerate(columns)
@@ -94,5 +99,6 @@ def _items(columns: Sequence[Column]) -> str:
 
 
 def _values(columns: Sequence[Column], rows: Sequence[Row]) -> str:
+    """Return a SELECT over a VALUES list that yields these rows, with the columns' names and types."""
     listed = ", ".join(f"({', '.join(map(literal, row))})" for row in rows or [(None,) * len(columns)])
     return f"SELECT {_items(columns)} FROM (VALUES {listed}){'' if rows else ' LIMIT 0'}"

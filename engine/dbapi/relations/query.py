@@ -64,6 +64,7 @@ class Query:
 
     @property
     def _from(self) -> str:
+        """Return the body of the FROM clause: the source, with its alias if it has one."""
         return f"{self.source} AS {quote_identifier(self.alias)}" if self.alias else self.source
 
     @property

@@ -235,7 +235,7 @@ class Relation(BoundRelation, Shortcuts):
         return self._combined("UNION ALL", union_rel)
 
     def union_by_name(self, other: Relation, all: bool = True) -> Relation:  # noqa: A002  (the name is DuckDB's)
-        """Combine like `union`, but match columns by name."""
+        """Combine with another relation by UNION ALL BY NAME, or without `all` by UNION BY NAME."""
         return self._combined(f"UNION {'ALL ' * all}BY NAME", other)
 
     def except_(self, other_rel: Relation) -> Relation:
@@ -247,7 +247,7 @@ class Relation(BoundRelation, Shortcuts):
         return self._combined("INTERSECT ALL", other_rel)
 
     def query(self, virtual_table_name: str, sql_query: str) -> Relation:
-        """Call `Connection.sql` with this relation available as `virtual_table_name`."""
+        """Return a relation for SQL that reads this relation under the name `virtual_table_name`."""
         return self._connection._sql(sql_query, "", None, {virtual_table_name: self})
 
     def map(self, map_function: Callable[[Any], Any], *, schema: Mapping[str, Any] | None = None) -> Relation:
@@ -274,6 +274,7 @@ class Relation(BoundRelation, Shortcuts):
         self._all(f"UPDATE {self._table('update')} AS {quote_identifier(self.alias)} SET {changes}{where}")
 
     def _table(self, method: str) -> str:
+        """Return the SQL name of the table to write. Raises InvalidInputException unless made by `table()`."""
         if self.type != "TABLE_RELATION":
             raise InvalidInputException(f"{method}() requires a relation returned by table()")
         return self._query.source
@@ -304,17 +305,21 @@ class Relation(BoundRelation, Shortcuts):
         return not snippets.mentioned(piece) & {*(hidden | _VIRTUAL_COLUMNS) - shown, folded(self.alias)}
 
     def _as_table(self) -> str:
+        """Return the relation's query as a FROM item under the relation's alias."""
         return self._query.as_table(self.alias)
 
     def _derive(self, kind: str, query: Query) -> Relation:
+        """Return a new relation for a query, with this one's connection, alias, parameters and frames."""
         return Relation(
             self._connection, query, self.alias, f"{kind}_RELATION", self._parameters, self._frames
         )
 
     def _derive_from_sql(self, kind: str, text: str) -> Relation:
+        """Return a new relation for SQL text, which further steps read as a subquery instead of extending it."""
         return self._derive(kind, opaque(text, self.alias))
 
     def _joined(self, kind: str, words: str, other: Relation, condition: str) -> Relation:
+        """Return the join of this relation and another. Raises InvalidInputException if their aliases match."""
         right = _relation(other)._without_parameters(self._connection).as_table(other.alias)
         if folded(self.alias) == folded(other.alias):
             raise InvalidInputException(
@@ -330,11 +335,13 @@ class Relation(BoundRelation, Shortcuts):
         return self._derive_binary(kind, Query(f"{left} {words} {right}{condition}"), new_alias(), other)
 
     def _combined(self, words: str, other: Relation) -> Relation:
+        """Return a relation that applies a set operator, such as UNION ALL, to this relation and another."""
         right = _relation(other)._without_parameters(self._connection).text
         text = f"({self._query.text}) {words} ({right})"
         return self._derive_binary("SET_OPERATION", opaque(text, self.alias), self.alias, other)
 
     def _derive_binary(self, kind: str, query: Query, alias: str, other: Relation) -> Relation:
+        """Return a new relation for a query over two relations, with the frames of both."""
         frames = {**self._frames, **other._frames}
         return Relation(self._connection, query, alias, f"{kind}_RELATION", self._parameters, frames)
 
@@ -365,16 +372,19 @@ def _items(given: Sequence[Any]) -> str:
 
 
 def _column(given: Any) -> Any:
+    """Convert a string to a column reference, and return anything else unchanged."""
     return ColumnExpression(given) if isinstance(given, str) else given
 
 
 def _count(number: Any) -> int:
+    """Return a non-negative integer argument as an int. Raises InvalidInputException for anything else."""
     if not hasattr(number, "__index__") or number < 0:
         raise InvalidInputException(f"expected a non-negative number, got {number!r}")
     return int(number)
 
 
 def _relation(other: object) -> Relation:
+    """Return the argument if it is a relation, and otherwise raise InvalidInputException."""
     if not isinstance(other, Relation):
         raise InvalidInputException(
             f"expected a relation, got {type(other).__name__}",

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 
 def _aggregate(function: str) -> Callable[..., Relation]:
+    """Return a relation method that computes a one-argument aggregate per group or over a window."""
     def method(
         self: Shortcuts, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
@@ -30,6 +31,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
 
 
 def _by_position(function: str) -> Callable[..., Relation]:
+    """Return a relation method for an aggregate that takes groups but no window, such as `first`."""
     def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
         return self._apply_function(function, expression, "", groups, "", projected_columns)
 
@@ -38,6 +40,7 @@ def _by_position(function: str) -> Callable[..., Relation]:
 
 
 def _of_two(function: str) -> Callable[..., Relation]:
+    """Return a relation method for an aggregate of two columns, such as `arg_max`."""
     def method(
         self: Shortcuts,
         arg_column: str,
@@ -54,6 +57,7 @@ def _of_two(function: str) -> Callable[..., Relation]:
 
 
 def _quantile(function: str) -> Callable[..., Relation]:
+    """Return a relation method for a quantile aggregate, which takes one fraction or a list of them."""
     def method(
         self: Shortcuts,
         expression: str,
@@ -77,6 +81,7 @@ def _format_quantile(share: float) -> str:
 
 
 def _ranking(function: str) -> Callable[..., Relation]:
+    """Return a relation method for a window function without arguments, such as `rank`."""
     def method(self: Shortcuts, window_spec: str, projected_columns: str = "") -> Relation:
         return self._apply_function(function, None, "", "", window_spec, projected_columns)
 
@@ -85,6 +90,7 @@ def _ranking(function: str) -> Callable[..., Relation]:
 
 
 def _at_edge(function: str) -> Callable[..., Relation]:
+    """Return a relation method for the window function `first_value` or `last_value`."""
     def method(
         self: Shortcuts, expression: str, window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
@@ -95,6 +101,7 @@ def _at_edge(function: str) -> Callable[..., Relation]:
 
 
 def _shifted(function: str) -> Callable[..., Relation]:
+    """Return a relation method for the window function `lag` or `lead`, with an offset and a default."""
     def method(
         self: Shortcuts,
         expression: str,
@@ -125,7 +132,10 @@ class Shortcuts(ABC):
     def _apply_function(
         self, function: str, expression: str | None, more: str, groups: str, window: str, projected: str
     ) -> Relation:
-        """Apply a function to each expression. `more` is the SQL that follows the expression inside the call."""
+        """Return a relation that computes a function of each listed expression, per group or over a window.
+
+        `more` is the SQL that follows the expression inside the call.
+        """
         if groups and window:
             raise InvalidInputException("cannot specify both groups and window_spec")
         arguments = [""] if expression is None else snippets.listed(snippets.checked(expression))

@@ -36,6 +36,7 @@ class Sources:
 
     @property
     def _self(self) -> Connection:
+        """Return this mixin typed as the `Connection` that it is part of."""
         return cast("Connection", self)
 
     def sql(self, query: str, *, alias: str = "", params: Parameters = None) -> Relation:
@@ -93,6 +94,7 @@ class Sources:
         return self.from_df(arrow_object)
 
     def _of_files(self, function: str, path: Any, options: Mapping[str, Any]) -> Relation:
+        """Return a relation that reads paths with a table function. An open file is read locally at once."""
         if hasattr(path, "read"):
             return self.from_arrow(files.read_here(function, path, options))
         return self._of_call(files.reading(function, path, options))
@@ -102,10 +104,12 @@ class Sources:
         return Relation(self._self, Query(call), new_alias(), "TABLE_FUNCTION_RELATION")
 
     def _of(self, source: Source, kind: str, alias: str = "") -> Relation:
+        """Return a relation that selects all of a source, under the given alias or a generated one."""
         alias = alias or new_alias()
         return Relation(self._self, Query(source.sql, alias), alias, kind, None, source.frames)
 
     def _named(self, name: str, kind: str) -> Relation:
+        """Return a relation for the table, view, or caller's frame or relation that has this name."""
         connection, table = self._self, snippets.quoted(name)
         with connection._between_statements():
             captured = connection._runner.capture(f"FROM {table}")
@@ -114,7 +118,10 @@ class Sources:
         return self._of(Source(table, captured), kind, snippets.qualified(name)[-1])
 
     def _sql(self, text: str, alias: str, parameters: Parameters, named: Mapping[str, object]) -> Relation:
-        """Implement `sql`. The objects in `named` take precedence over tables of the same names."""
+        """Return a lazy relation for a query, or run any other statement now and return its result as one.
+
+        All statements but the last run at once. The objects in `named` take precedence over tables of the same names.
+        """
         connection, alias = self._self, alias or new_alias()
         connection._check_open()
         if not isinstance(text, str):
@@ -148,6 +155,7 @@ class Sources:
     def _run_now(
         self, text: str, parameters: Parameters, named: Mapping[str, object], arrow: WantsArrow | None = None
     ) -> Result:
+        """Run SQL at once with the `named` objects, and return its result, which always has a column."""
         connection = self._self
         frames = {**connection._runner.capture(text), **named} if named else None
         return with_rows(connection._run(text, parameters, connection.messages, frames, arrow))
@@ -178,6 +186,7 @@ class Sources:
         )
 
     def _source_of(self, named: object) -> Source:
+        """Return the SQL and frames that stand for a relation or frame. Raises ProgrammingError for others."""
         if isinstance(named, BoundRelation):
             return named._as_query(self._self)
         if not is_frame(named):

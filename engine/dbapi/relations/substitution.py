@@ -104,6 +104,7 @@ def tables_in(text: str) -> set[str]:
 
 
 def _tables(lexemes: list[Lexeme]) -> list[Reference]:
+    """Return a statement's references to tables whose names have no schema."""
     return [
         one for one in references(lexemes).names if one.sort is ReferenceKind.RELATION and len(one.name) == 1
     ]
@@ -121,6 +122,7 @@ def _call_around(index: int, lexemes: list[Lexeme]) -> tuple[int, int]:
 
 
 def _has_alias(before: Lexeme | None, after: Lexeme | None) -> bool:
+    """Return whether the lexemes around a table name give it an alias, after it or as `alias: table`."""
     if before is not None and before.text == ":":
         return True
     return after is not None and after.kind in (Kind.WORD, Kind.QUOTED) and after.upper not in _NO_ALIAS

@@ -77,6 +77,7 @@ def _path(value: int | str | Sequence[int | str]) -> str:
 
 
 def _escaped(key: str) -> str:
+    """Escape the backslashes and double quotes in a key for a JSONPath."""
     return key.replace("\\", "\\\\").replace('"', '\\"')
 
 

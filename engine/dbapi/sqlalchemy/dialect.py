@@ -200,6 +200,7 @@ class DuckraftDialect(Reflection, DefaultDialect):
 
 @event.listens_for(schema.Table, "before_create")
 def _make_sequence(table: Any, connection: Any, **kw: Any) -> None:
+    """Create the sequence for a table's autoincrement key, before SQLAlchemy creates the table."""
     column = table._autoincrement_column
     if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
         _define(connection, f"CREATE SEQUENCE IF NOT EXISTS {sequence_of(table)}")
@@ -207,6 +208,7 @@ def _make_sequence(table: Any, connection: Any, **kw: Any) -> None:
 
 @event.listens_for(schema.Table, "after_drop")
 def _drop_sequence(table: Any, connection: Any, **kw: Any) -> None:
+    """Drop the sequence of a table's autoincrement key, after SQLAlchemy has dropped the table."""
     column = table._autoincrement_column
     if connection.dialect.name == DuckraftDialect.name and column is not None and uses_sequence(column):
         _define(connection, f"DROP SEQUENCE IF EXISTS {sequence_of(table)}")

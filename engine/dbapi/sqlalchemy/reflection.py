@@ -66,10 +66,12 @@ class Reflection:
     default_schema_name: str | None = "main"
 
     def _rows(self, connection: Any, sql: str, schema: str | None, table: str | None = None) -> list[Any]:
+        """Run a catalog query with the schema and any table as parameters, and return its rows as mappings."""
         given = [self._schema(schema), *([] if table is None else [table])]
         return list(connection.exec_driver_sql(sql, tuple(given)).mappings())
 
     def _schema(self, schema: str | None) -> str:
+        """Return the given schema name, or the connection's default schema for None."""
         return schema or self.default_schema_name or "main"
 
     def _of_table(self, connection: Any, sql: str, table: str, schema: str | None) -> list[Any]:
@@ -80,9 +82,11 @@ class Reflection:
         return rows
 
     def _get_default_schema_name(self, connection: Any) -> str:
+        """Query the connection's current schema, which SQLAlchemy takes as the default."""
         return str(connection.exec_driver_sql("SELECT system.main.current_schema()").scalar())
 
     def _get_server_version_info(self, connection: Any) -> None:
+        """Return None, so that SQLAlchemy assumes no server version."""
         return None
 
     @reflection.cache
@@ -122,6 +126,7 @@ class Reflection:
     def _names(
         self, connection: Any, name: str, source: str, condition: str, schema: str | None
     ) -> list[str]:
+        """Return the sorted names of a schema's objects that a catalog function lists and a condition selects."""
         rows = self._rows(
             connection,
             f"SELECT {name} AS name FROM {source} WHERE {condition} AND database_name = system.main.current_database()"
@@ -201,6 +206,7 @@ class Reflection:
         return found
 
     def _constraints(self, connection: Any, table: str, schema: str | None, kind: str) -> list[Any]:
+        """Return the rows of `duckdb_constraints()` for a table's constraints of one kind."""
         return self._of_table(
             connection,
             "SELECT constraint_name AS name, constraint_column_names AS columns, expression, referenced_table,"

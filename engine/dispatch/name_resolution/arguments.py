@@ -87,6 +87,7 @@ def _is_plain(given: list[Lexeme]) -> bool:
 
 
 def _relation(given: list[Lexeme]) -> list[Reference]:
+    """Return the table that an argument names as a string or identifier, in a list that is otherwise empty."""
     if len(given) == 1 and given[0].kind is Kind.STRING:
         return in_string(given[0], ReferenceKind.RELATION)
     name = reference_at(given, 0, ReferenceKind.RELATION)
@@ -103,6 +104,7 @@ def _read_parameters(definition: str) -> list[tuple[int, str]]:
 
 
 def _arguments(lexemes: list[Lexeme], call: Reference) -> Iterator[list[Lexeme]]:
+    """Yield the lexemes of each argument of a function call."""
     return _between(lexemes, next(index for index, one in enumerate(lexemes) if one.start >= call.end))
 
 

@@ -64,12 +64,14 @@ class Namespace:
         return name.lower() == HOME or (may_be_attached and self.has_schema(name, "main"))
 
     def _in_catalog(self, sort: ReferenceKind) -> Names:
+        """Return the names of the catalog's objects of one kind, cached until the catalog changes."""
         catalog = self._context.gateway.catalog
         if catalog is not self._catalog:
             self._catalog, self._of_catalog = catalog, _of_catalog(catalog)
         return self._of_catalog[sort]
 
     def _in_duckdb(self, sort: ReferenceKind) -> Names:
+        """Return the names of one kind that DuckDB lists in all databases, cached until the next DDL."""
         epoch = (self._context.gateway.names_epoch, self._context.gateway.catalog.version)
         if epoch != self._epoch:
             self._epoch, self._asked = epoch, {}
@@ -82,6 +84,7 @@ class Namespace:
 
 
 def _of_catalog(catalog: Catalog) -> dict[ReferenceKind, Names]:
+    """Return the lowercase (database, schema, name) of the catalog's objects, grouped by kind."""
     names: dict[ReferenceKind, set[tuple[str, str]]] = {sort: set() for sort in ReferenceKind}
     names[ReferenceKind.RELATION].update(catalog.tables, catalog.grouped)
     names[ReferenceKind.SEQUENCE].update(sequence.key for sequence in catalog.sequences)

@@ -78,13 +78,16 @@ class Qualifier:
         )
 
     def _has_schema(self, place: PathEntry) -> bool:
+        """Return whether the schema of a search path entry exists. `temp.main` always does."""
         return _same(place, _TEMPORARY) or self._known.has_schema(place.database, place.schema)
 
     def _of_schema(self, schema: Reference) -> Iterator[Edit]:
+        """Yield the edit that prefixes a bare schema name with the current database, if that is an attached one."""
         if len(schema.name) == 1:
             yield from self._at(PathEntry(self._database, MAIN), schema)
 
     def _of_use(self, reference: Reference) -> Iterator[Edit]:
+        """Look up a referenced name in the search path, and yield the edits that qualify it, if it needs any."""
         is_read_there = self._is_read_at_own_place(reference)
         places = [self._own, *self._places] if self._own and is_read_there else self._places
         if self._is_temporary(reference) and not reference.is_parent:
@@ -96,6 +99,7 @@ class Qualifier:
             yield from self._at(place, reference)
 
     def _is_temporary(self, reference: Reference) -> bool:
+        """Return whether a name, bare or qualified by `main`, refers to a temporary object of the session."""
         *qualifiers, last = reference.name
         may_be = [part.lower() for part in qualifiers] in ([], [MAIN])
         return may_be and self._known.has(reference.sort, _TEMPORARY.database, MAIN, last)
@@ -108,6 +112,7 @@ class Qualifier:
         return is_in_view or reference.is_parent or (is_default and is_attached)
 
     def _is_found_anyway(self, reference: Reference, place: PathEntry, *, is_read_there: bool) -> bool:
+        """Return whether DuckDB would resolve a name to `place` as written, so that it needs no qualification."""
         own = self._own
         if own is None or not is_read_there:
             return len(reference.name) == 1 and _same(place, _HOME)
@@ -184,6 +189,7 @@ class Qualifier:
 
 
 def _same(one: PathEntry, other: PathEntry) -> bool:
+    """Return whether two search path entries name the same database and schema, ignoring case."""
     return ((one.database or HOME).lower(), one.schema.lower()) == (
         (other.database or HOME).lower(),
         other.schema.lower(),

@@ -111,6 +111,7 @@ class Resolver:
         )
 
     def _resolve(self, sql: str, *, only_names: bool) -> _Resolved:
+        """Rewrite a statement for the search path, and cache that unless it is long or has computed names."""
         self._has_names, circumstances = False, self._dependencies()
         if only_names and first_word(sql) == "PREPARE":
             return _Resolved(None, False, circumstances)  # A prepared statement is stored as written.
@@ -153,6 +154,7 @@ class Resolver:
             self._context.prepared[known.name.lower()] = replace(known, written=written)
 
     def _edits(self, sql: str, *, only_names: bool) -> list[Edit]:
+        """Return the text edits that qualify a statement's names, inline settings and keep its column names."""
         path = self._context.search_path or SearchPath()
         values = emulated_settings.values(self._context)
         lexemes = significant(before_constants(sql))
@@ -192,6 +194,7 @@ class Resolver:
         return not self.undefined([name])
 
     def _of_names(self, lexemes: list[Lexeme], path: SearchPath, head: Head, found: References) -> list[Edit]:
+        """Return the edits that qualify object names by the search path, also in SQL passed as a string."""
         if not (found.names or head.used or head.made):
             return []
         if lexemes[0].upper == "SHOW" and not (head.used or head.made) and _is_duckraft_show(lexemes):
@@ -215,6 +218,7 @@ class Resolver:
                 yield Edit(end, end, alias, closes=True)
 
     def _alias(self, item: str) -> str:
+        """Return the ` AS name` that keeps a select item's original column name, or "" if it needs none."""
         if item not in self._aliases:
             with self._context.gateway.internal_connection(about_rows=False) as connection:
                 name = _name_of_column(connection, item)

@@ -39,6 +39,7 @@ def answers(lexemes: list[Lexeme], path: SearchPath, emulated: Mapping[str, Valu
 def _of_call(
     function: str, start: int, call: list[Lexeme], path: SearchPath, emulated: Mapping[str, Value]
 ) -> Iterator[Edit]:
+    """Yield the edits that replace one call, such as `current_schema()`, by its value in the session."""
     end = call[-1].end
     if function in ("CURRENT_SCHEMA", "CURRENT_DATABASE", "CURRENT_CATALOG") and len(call) == 3:
         if not is_default_path(path):
@@ -62,12 +63,15 @@ def _of_call(
 
 
 def _current(function: str, path: SearchPath) -> str:
+    """Return the search path's current schema for CURRENT_SCHEMA, and otherwise its current database."""
     return path.current.schema if function == "CURRENT_SCHEMA" else path.current.database or HOME
 
 
 def _text(value: str) -> str:
+    """Return a string as an SQL literal cast to VARCHAR."""
     return f"CAST({quote_string(value)} AS VARCHAR)"
 
 
 def _list(values: list[str]) -> str:
+    """Return strings as an SQL list literal cast to VARCHAR[]."""
     return f"CAST([{', '.join(map(quote_string, values))}] AS VARCHAR[])"

@@ -49,7 +49,7 @@ class Head:
 
 
 def head_of(lexemes: list[Lexeme]) -> Head:
-    """Parse the head of a statement."""
+    """Return the objects that the start of a DDL, GRANT or admin statement creates or uses, if any."""
     words = [lexeme.upper for lexeme in lexemes]
     first, second = [*words[:2], "", ""][:2]
     if first == "EXPLAIN":
@@ -83,6 +83,7 @@ def head_of(lexemes: list[Lexeme]) -> Head:
 
 
 def _ddl_head(lexemes: list[Lexeme], words: list[str]) -> Head:
+    """Return the objects that a CREATE, ALTER, DROP, COMMENT or REFRESH creates or acts on."""
     at = start_of_target(lexemes)
     kind = next((word for word in words[1:] if word in _SORTS or word in _ON_TABLES), "")
     if not kind or kind not in words[1 : at + 1]:

@@ -28,7 +28,10 @@ _SUBQUERY = regex(r"(?i)\(\s*(?:select|from|with|table)\b")
 def as_batch(
     context: Context, statement: Statement, targets: tuple[WriteTarget, ...]
 ) -> tuple[WriteTarget, ...]:
-    """Return the targets of a statement, marked as a batch if it can be one. Raises errors.Error."""
+    """Return a statement's targets, marked as a batch if it is a load that can lock keys, not its table.
+
+    Raises errors.Error.
+    """
     if len(targets) != 1 or targets[0].keys is not None or not _has_only_parents(context, targets[0]):
         return targets
     table, transaction = targets[0].table, context.connections.transactions.open()
@@ -84,6 +87,7 @@ def _has_only_parents(context: Context, target: WriteTarget) -> bool:
 
 
 def _resolves_on_shards(context: Context, table: Table, parts: InsertParts) -> bool:
+    """Return whether each shard can resolve an upsert's conflicts alone, without the gateway."""
     gateway = context.gateway
     return (
         bool(table.shard_key)

@@ -105,7 +105,10 @@ def step(
     wants: WantsExact | None = None,
     old_rows: str = "",
 ) -> Result:
-    """Run one of the writes that make up a statement; see `steps.Step`."""
+    """Run one write of a larger statement, such as a trigger's, with generated keys but firing no triggers.
+
+    See `steps.Step` for the arguments.
+    """
     from .generated_keys import with_generated_keys
 
     fill_system_tables(context.gateway, statement.text)

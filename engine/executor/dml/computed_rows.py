@@ -180,9 +180,10 @@ def _validate(connections: SessionConnections, target: Target, parameters: Param
 def change_rows(
     connections: SessionConnections, target: Target, parameters: Parameters, old_rows: str = ""
 ) -> Result:
-    """Run an UPDATE or DELETE. Raises errors.Error, in which case no shard has changed.
+    """Run an UPDATE or DELETE by computing its rows at the gateway and applying them to the shards.
 
-    `old_rows` names a table on the gateway connection that receives the old versions of the affected rows.
+    `old_rows` names a table on the gateway connection that receives the old versions of the affected rows. Raises
+    errors.Error, in which case no shard has changed.
     """
     (clause,) = target.parts.clauses
     values: tuple[Assigned, ...] = ()
@@ -220,7 +221,7 @@ def apply_staged(
     stage: str,
     parameters: Parameters,
 ) -> Result:
-    """Apply the rows that `stage_rows` has staged to the shards."""
+    """Write the staged rows to their shards, after checking for repeated matches, policies and placement."""
     more = _keep_one_of_each(connections.gateway, target, computed, stage)
     if more:
         connections.notices.append(
@@ -389,6 +390,7 @@ def _keep_one_of_each(
 
 
 def _changes(computed: Sequence[Computed]) -> str:
+    """Return the SQL condition that selects the staged rows whose step is not an INSERT."""
     numbers = [str(one.step.number) for one in computed if one.step.action is not Action.INSERT]
     return f"{STEP} IN ({', '.join(numbers)})"
 

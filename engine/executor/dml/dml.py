@@ -118,6 +118,7 @@ def routes_of_change(
 
 
 def _routes_of_insert(gateway: Gateway, statement: Statement, parameters: Parameters) -> list[TableRoute]:
+    """Return the shards that an INSERT or COPY may write, with the reason, or [] for a non-catalog table."""
     parts = statement.insert
     target = parts if statement.kind is StatementKind.INSERT else statement.copy_from
     table = gateway.find_placed(target.name) if target is not None else None
@@ -134,6 +135,7 @@ def _routes_of_insert(gateway: Gateway, statement: Statement, parameters: Parame
 
 
 def _all_shards(table: Table) -> tuple[int, ...]:
+    """Return the indexes of all of a table's shards, from 0."""
     return tuple(range(table.strategy.shard_count))
 
 
@@ -178,6 +180,7 @@ def _change(
     verb: str,
     old_rows: str,
 ) -> Result:
+    """Run an UPDATE, DELETE or MERGE directly on the shards if they can, or else compute it at the gateway."""
     sql = statement.text
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
@@ -241,6 +244,7 @@ def _run_in_duckdb(
 def _routes_of_rows(
     gateway: Gateway, connections: SessionConnections, statement: Statement, parameters: Parameters
 ) -> list[TableRoute]:
+    """Validate an UPDATE, DELETE or MERGE, and return the shards of each table that it uses, target first."""
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return []
@@ -252,6 +256,7 @@ def _routes_of_rows(
 def _validated_target(
     gateway: Gateway, connections: SessionConnections, planned: PlannedChange, parameters: Parameters
 ) -> Target:
+    """Have DuckDB validate a planned write, and return the `Target` for computing it at the gateway."""
     shards = planned.routes[0].shards
     return target_of(gateway, connections, planned.table, planned.parts, planned.text, shards, parameters)
 
@@ -307,6 +312,7 @@ def _assigned(analysis: Analysis, parts: DmlParts) -> dict[str, Constant | None]
 
 
 def _whole(table: Table, name: str, reason: str) -> TableRoute:
+    """Return a route to all shards of a table, with the reason to show in EXPLAIN."""
     return TableRoute(table, name, _all_shards(table), reason)
 
 
@@ -354,6 +360,7 @@ def truncated_tables(gateway: Gateway, statement: Statement) -> list[Table]:
 
 
 def _truncate(gateway: Gateway, connections: SessionConnections, statement: Statement) -> Result:
+    """Delete all rows of a TRUNCATE's tables, on every shard, and return a result with their count."""
     names = statement.listed_names
     count = 0
     for text in (

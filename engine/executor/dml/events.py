@@ -190,6 +190,7 @@ def events_of(gateway: Gateway, statement: Statement) -> list[Event]:
 
 
 def _tables(gateway: Gateway, statement: Statement) -> list[Table]:
+    """Return the distinct catalog tables that a write targets. Only a TRUNCATE can have several."""
     several = statement.listed_names if statement.kind is StatementKind.TRUNCATE else None
     found = [gateway.find_placed(name) for name in several or [statement.target or ()] if name]
     return list({table.key: table for table in found if table is not None}.values())

@@ -128,6 +128,7 @@ def with_generated_keys(
 
 
 def _draw(context: Context, query: str) -> list[str | None]:
+    """Run a query that advances a sequence and return its values, recording the last for `lastval()`."""
     if context.connections.transactions.is_remote:
         # As a statement, the query reaches the primary, and the values are reserved before a group commits them.
         return [one for (one,) in context.run_for(None, query).fetchall()]
@@ -137,6 +138,7 @@ def _draw(context: Context, query: str) -> list[str | None]:
 
 
 def _draw_reserved(context: Context, query: str) -> list[str | None]:
+    """Run a query that advances a sequence, and return its values once they are durably reserved."""
     values, sequences = _draw(context, query), context.gateway.sequences
     numbers = [int(one) for one in values if one and one.isdecimal()]
     # `settle` asks DuckDB for the state of all sequences, which takes longer than the rest of the INSERT.
@@ -195,6 +197,7 @@ def left_to_sequences(described: TableColumns, named: Sequence[str] | None) -> l
 
 
 def _draws(column: Insertable) -> bool:
+    """Return whether a column's default may advance a sequence."""
     return column.default is not None and may_advance_sequence(column.default)
 
 
@@ -223,6 +226,7 @@ def _item(reader: Reader, span: tuple[int, int], column: Insertable | None, is_r
 
 
 def _default(column: Insertable) -> Drawn:
+    """Return a column's default expression, or NULL if it has none, paired with the column's type."""
     return column.default or "NULL", column.column.type
 
 

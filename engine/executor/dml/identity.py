@@ -135,6 +135,7 @@ class _Values:
 
     @classmethod
     def of(cls, identity: Identity) -> _Values:
+        """Build the SQL expressions that compare an identity's columns between staged rows and table rows."""
         values = cls([], [], [], [])
         for column in identity.columns:
             given, here = f"given.{old_name(column.name)}", f"here.{quote_identifier(column.name)}"
@@ -159,6 +160,7 @@ class _Values:
 
 
 def _none_distinct(given: Sequence[str], here: Sequence[str]) -> str:
+    """Return the SQL condition that two lists of expressions are pairwise equal, with NULL equal to NULL."""
     return " AND ".join(f"{one} IS NOT DISTINCT FROM {other}" for one, other in zip(given, here, strict=True))
 
 

@@ -93,6 +93,7 @@ def _insert(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
+    """Run an INSERT as written if one shard or DuckDB can do so alone, and otherwise distribute its rows."""
     sql = statement.text
     parts = statement.insert
     table = gateway.find_placed(parts.name) if parts is not None else None
@@ -131,7 +132,7 @@ def _load(
     parameters: Parameters,
     locked: WriteTarget | None,
 ) -> Result:
-    """Run an INSERT whose rows are computed at the gateway."""
+    """Compute an INSERT's rows at the gateway, handle policies and conflicts, and load them into the shards."""
     participant = participant_of(gateway, connections, table)
     must_differ = connections.refuses_repeated_keys and parts.updates_several
     is_staged = connections.transactions.keys.on_staged is not None
@@ -209,10 +210,12 @@ class _CheckedLoads:
         self._jobs: dict[tuple[str, str], tuple[str, Load]] = {}
 
     def get(self, table: Table, sql: str) -> Load | None:
+        """Return the validated load for exactly this SQL and table definition, or None."""
         text, job = self._jobs.get(table.key, ("", None))
         return job if text == sql and job is not None and job.table is table else None
 
     def put(self, sql: str, job: Load) -> None:
+        """Cache a validated load with its SQL, replacing the previous one for its table."""
         self._jobs[job.table.key] = sql, job
 
 
@@ -316,6 +319,7 @@ def _job(
     query: str,
     parameters: Parameters,
 ) -> Load:
+    """Build the `Load` that inserts a query's rows with an INSERT's ON CONFLICT and RETURNING clauses."""
     alias = f" AS {quote_identifier(parts.alias)}" if parts.alias else ""
     names = tuple(column.name for column in columns)
     conflict = parse_conflict(parts.tail)
@@ -354,6 +358,7 @@ def load_all(
 
 
 def _local_batch(gateway: Gateway, connections: SessionConnections, job: Load) -> LocalBatch | None:
+    """Return the `LocalBatch` that locks a load's keys, or None unless it is a batch for local shards."""
     if not job.is_batch or job.table.is_distributed:
         return None
     from ...gateway.participants.batches import LocalBatch  # Imported lazily: it needs numpy.

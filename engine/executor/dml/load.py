@@ -74,7 +74,10 @@ _LEAST_BYTES = 1 << 18
 def load(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None = None
 ) -> Loaded:
-    """Run a load. `batch` locks its keys, if it is a batch for local shards. Raises errors.Error."""
+    """Insert a query's rows into their shards, and return the row count and any RETURNING rows.
+
+    `batch` locks its keys, if it is a batch for local shards. Raises errors.Error.
+    """
     if job.returning or must_be_staged(job.table):
         return load_staged(connections, participant, job, batch)
     batch_bytes, chunk_bytes = _sizes(limit_bytes(connections), len(job.table.placements))
@@ -117,6 +120,7 @@ def _beginning(pieces: Iterator[_Placed]) -> tuple[list[_Placed], bool]:
 def _write(
     connections: SessionConnections, job: Load, loader: Loader, pieces: Iterator[_Placed], *, is_serial: bool
 ) -> dict[int, _Lane]:
+    """Write pieces to their shards, serially or with a thread each, and return the finished lanes by shard."""
     failed, shards = threading.Event(), job.in_lock_order(range(len(job.table.placements)))
     lanes = {shard: _Lane(shard, loader, job, failed) for shard in shards}
     # Where no other session writes, the groups need not be locked in order, and can work at the same time.
@@ -157,7 +161,7 @@ def _feed(
     *,
     ends_in_turn: bool,
 ) -> None:
-    """Hand every batch to its lane, and wait until all lanes are done.
+    """Queue every batch for its shard's writer thread (its lane), and wait until all have finished.
 
     `ends_in_turn` finishes the lanes in lock order, because a group locks a batch's keys when its rows end.
     """
@@ -203,6 +207,7 @@ def _pieces(job: Load, numbered: Iterable[pa.RecordBatch], placement: str | None
 
 
 def _last_column(batch: pa.RecordBatch) -> ShardNumbers:
+    """Return a batch's last column, which has shard numbers, as a NumPy array without copying it."""
     import numpy as np
 
     numbers = batch.column(-1)
@@ -211,7 +216,10 @@ def _last_column(batch: pa.RecordBatch) -> ShardNumbers:
 
 
 def _gathered(pieces: list[tuple[int, Piece]]) -> list[tuple[int, pa.RecordBatch]]:
-    """Gather all pieces before waiting for a lane. Once the rows leave the CPU caches, it takes a third longer."""
+    """Copy each shard's rows into an Arrow batch of their own, and return (shard, batch) pairs.
+
+    All are copied before waiting for a lane. Once the rows leave the CPU caches, it takes a third longer.
+    """
     return [(shard, piece.gathered()) for shard, piece in pieces]
 
 
@@ -287,6 +295,7 @@ def _placed(job: Load, batch: pa.RecordBatch) -> pa.RecordBatch:
 
 
 def _hashed_in_arrow(job: Load) -> HashStrategy | None:
+    """Return the table's hash strategy if shard numbers can be computed without DuckDB, and otherwise None."""
     strategy = job.table.strategy
     return hashed_in_arrow(strategy.parts if isinstance(strategy, ByGroup) else strategy)
 
@@ -376,12 +385,14 @@ class _Lane:
             self._load(pieces[0].schema, iter(pieces), done)
 
     def _load(self, schema: pa.Schema, batches: Iterator[pa.RecordBatch], done: Work) -> None:
+        """Insert batches into the lane's shard, and record how many rows were given and how many written."""
         if self._job.has_condition:
             batches = _with_keys_kept(batches, self._job.unique, self._keys)
         self.count = self._loader(self._shard, schema, batches)
         self._given, done.rows = done.rows, self.count
 
     def _write(self, schema: pa.Schema) -> None:
+        """Insert the queued batches in the writer thread. On an error, store it and stop the whole load."""
         try:
             with work(CHANGE, self._job.table.placements[self._shard]) as done:
                 self._load(schema, _queued_batches(self._queue, self._failed, done), done)

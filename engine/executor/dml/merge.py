@@ -63,7 +63,10 @@ def run_merge(
 
 
 def merge(connections: SessionConnections, target: Target, parameters: Parameters) -> Result:
-    """Run a MERGE. Raises errors.Error, in which case no shard has changed."""
+    """Run a MERGE as one join at the gateway, and apply the resulting rows to the shards.
+
+    Raises errors.Error, in which case no shard has changed.
+    """
     names = [column.name for column in target.table.columns]
     parts = with_one_side(
         target.parts, target.alias, names, partial(_source_columns, connections, target, parameters)
@@ -188,6 +191,7 @@ def _of_source(
 def _source_columns(
     connections: SessionConnections, target: Target, parameters: Parameters
 ) -> tuple[str, ...]:
+    """Return the column names of a MERGE's source, by querying it with LIMIT 0."""
     source = _required(target.parts.source)
     pieces = (target.parts.prefix, Piece("SELECT * FROM ", None), source, Piece("\nLIMIT 0", None))
     composed = ComposedSql(tuple((piece.text, piece.offset) for piece in pieces))

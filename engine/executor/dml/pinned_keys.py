@@ -134,6 +134,7 @@ class PinnedRows:
     def _values(
         self, parameters: Parameters, literals: Sequence[str] | None
     ) -> Iterator[tuple[Any, ...] | None]:
+        """Yield each shard key that the write can touch, as typed values. Yield None and stop if one is uncertain."""
         for row in self.rows:
             columns: list[list[Any]] = []
             for key_type, choice in zip(self.types, row, strict=True):
@@ -145,12 +146,14 @@ class PinnedRows:
             yield from product(*columns)
 
     def _shard(self, values: tuple[Any, ...]) -> int | None:
+        """Return the database shard that stores a shard key, or None if no shard accepts it."""
         try:
             return self.table.placements[self.table.strategy.shard_of(values)]
         except NoShardError:
             return None
 
     def _canonical(self, values: tuple[Any, ...]) -> Key:
+        """Return a shard key's values in canonical form, so that equal keys take the same lock."""
         return tuple(
             [
                 None if value is None else key_type.canonical(value)

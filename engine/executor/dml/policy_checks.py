@@ -27,7 +27,7 @@ _GENERATING = "__duckraft_generating"
 
 @contextmanager
 def unguarded(connections: SessionConnections) -> Iterator[None]:
-    """Suspend the guards for the writes of a trigger or a foreign key, which are not the user's."""
+    """Suspend row-level security checks for the writes of a trigger or foreign key, which are not the user's."""
     guards, connections.row_guards = connections.row_guards, {}
     try:
         yield
@@ -36,7 +36,7 @@ def unguarded(connections: SessionConnections) -> Iterator[None]:
 
 
 def policy_checks(gateway: Gateway, connections: SessionConnections, table: Table) -> PolicyChecks | None:
-    """Return the checks for the running statement's writes to a table, if it has any."""
+    """Return the row-level security checks for the running statement's writes to a table, or None."""
     guard = connections.row_guards.get(table.key)
     return None if guard is None else PolicyChecks(gateway, connections, table, guard)
 
@@ -51,17 +51,20 @@ class PolicyChecks:
     guard: RowGuard
 
     def visible(self, rows: str, verb: str) -> str:
-        """Filter a query of the table's rows. OFFSET keeps the user's conditions away from the hidden ones."""
+        """Restrict a query of the table to the rows that policies let this kind of write see.
+
+        OFFSET keeps the user's conditions away from the hidden ones.
+        """
         condition, name = self.guard.filters[verb], quote_identifier(self.table.name)
         return f"SELECT * FROM ({rows}) AS {name} WHERE {condition} OFFSET 0" if condition else rows
 
     def check_inserted(self, relation: str) -> None:
-        """Check the rows of an INSERT, including those that will conflict."""
+        """Raise ProgrammingError if a row of an INSERT violates a policy, even one that will conflict."""
         values = {name: quote_identifier(name) for name in self._stored_columns()}
         self._check(self.guard.new_rows[Action.INSERT], values, relation)
 
     def check_staged(self, steps: Sequence[Step], stage: str, verb: str) -> None:
-        """Check the rows of an UPDATE, DELETE or MERGE."""
+        """Raise ProgrammingError if a staged new row, or an old row of a MERGE, violates a policy."""
         for step in steps:
             rows, is_new = f"{stage} WHERE {STEP} = {step.number}", step.action is Action.INSERT
             old = {name: "NULL" if is_new else old_name(name) for name in self._stored_columns()}
@@ -89,11 +92,13 @@ class PolicyChecks:
         raise self._violation("", is_old=True)
 
     def _stored_columns(self) -> list[str]:
+        """Return the names of the table's columns, except the generated ones."""
         return [one.column.name for one in described_columns(self.gateway, self.table).insertable]
 
     def _check(
         self, checks: Sequence[Check], values: Mapping[str, str], source: str, *, is_old: bool = False
     ) -> None:
+        """Evaluate policy conditions on the rows of `source`, and raise 42501 for the first that one violates."""
         if not checks:
             return
         connection, table = self.connections.gateway, self.table
@@ -115,16 +120,19 @@ class PolicyChecks:
 
     @contextmanager
     def _staged(self, query: str) -> Iterator[str]:
+        """Store a query's rows in a staging table, yield its name, and drop it afterwards."""
         with staging_table(self.connections.gateway) as name:
             duck.execute(self.connections.gateway, f"CREATE TABLE {name} AS {query}")
             yield name
 
     def _rows(self, query: str) -> Sequence[Row]:
+        """Run a query at the gateway, reading tables through the participant, and return all its rows."""
         participant = participant_of(self.gateway, self.connections, self.table)
         with participant.reading(ComposedSql(((query, None),)), None, query) as source:
             return duck.rows(self.connections.gateway, source.sql)
 
     def _violation(self, policy: str, *, is_old: bool) -> ProgrammingError:
+        """Return the error (42501) for a new or existing row that violates a row-level security policy."""
         row = "target" if is_old else "new"
         which = (policy and f' "{policy}"') + " (USING expression)" * is_old
         return ProgrammingError(

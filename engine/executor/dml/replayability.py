@@ -39,7 +39,10 @@ def is_replayable_write(gateway: Gateway, table: Table, text: str) -> bool:
 
 
 def may_run_on_one_shard(gateway: Gateway, table: Table, text: str) -> bool:
-    """Apply `is_replayable_write` to SQL for a single shard. A replication group decides for itself what it logs."""
+    """Return whether a single shard may run a write as the user's SQL, which the WAL must be able to replay.
+
+    That is always so for a distributed table, except a reference table: its group decides for itself what it logs.
+    """
     return (table.is_distributed and not table.is_reference) or is_replayable_write(gateway, table, text)
 
 

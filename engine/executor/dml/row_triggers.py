@@ -37,6 +37,7 @@ def for_all_rows(gateway: Gateway, trigger: Trigger, rows: str) -> str:
 
 
 def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
+    """Rewrite a row trigger's INSERT as one INSERT … SELECT over all the rows that fired it."""
     target = ".".join(map(quote_identifier, parts.name))
     listed = "" if parts.columns is None else f"({', '.join(map(quote_identifier, parts.columns))})"
     head = f"{parts.verb} {target} {'BY NAME' * parts.by_name} {listed}"
@@ -49,6 +50,7 @@ def _insert(gateway: Gateway, parts: InsertParts, rows: str) -> str:
 
 
 def _delete(parts: DmlParts, body: str, rows: str) -> str:
+    """Rewrite a row trigger's DELETE as one DELETE … USING all the rows that fired it."""
     alias = "" if parts.alias is None else f" AS {quote_identifier(parts.alias)}"
     source = "" if parts.source is None else f", {parts.source.text}"
     condition = "" if parts.condition is None else f"\nWHERE {parts.condition.text}"

@@ -140,6 +140,7 @@ class WriteShapes:
         self._shapes[found[0]] = (version, shape)
 
     def _shape(self, shape: str, literals: Sequence[str], parameters: Parameters) -> WriteShape | None:
+        """Analyze a write's fingerprint into a reusable `WriteShape`, or return None if it does not qualify."""
         markers = markers_of(shape, literals)
         if markers is None:
             return None
@@ -171,6 +172,7 @@ class WriteShapes:
     def _inserted_keys(
         self, shape: WriteShape, statement: Statement, breaks: TableKeys, markers: Sequence[str]
     ) -> InsertedKeys | None:
+        """Return the unique and foreign key checks for a plain one-row INSERT's shape, or None for other inserts."""
         parts = statement.insert
         if parts is None or parts.resolves or shape.pinned.count != 1:
             return None
@@ -178,6 +180,7 @@ class WriteShapes:
         return InsertedKeys.of(breaks, rows, partial(_with_slot, slots=_slots(markers)))
 
     def _insert(self, statement: Statement) -> WriteShape | None:
+        """Return the shape of an INSERT … VALUES that a shard can run as written, or None."""
         text = statement.text
         parts = statement.insert
         table = None if parts is None else self._gateway.find_placed(parts.name)
@@ -199,6 +202,7 @@ class WriteShapes:
         )
 
     def _change(self, statement: Statement, parameters: Parameters) -> WriteShape | None:
+        """Return the shape of an UPDATE or DELETE that names its shard keys and moves no rows, or None."""
         text = statement.text
         planned = planned_change(self._gateway, statement, parameters)
         if planned is None or planned.pinned is None or planned.places_rows:
@@ -240,10 +244,12 @@ def markers_of(shape: str, literals: Sequence[str]) -> list[str] | None:
 
 
 def _marked_value(marker: str) -> str | int:
+    """Return the value that a marker literal parses to: a string without its quotes, or an integer."""
     return marker[1:-1] if marker[0] == "'" else int(marker)
 
 
 def _slots(markers: Sequence[str]) -> dict[str | int, int]:
+    """Map each marker's value to its slot, which is its position among the statement's literals."""
     return {_marked_value(marker): slot for slot, marker in enumerate(markers)}
 
 
@@ -264,6 +270,10 @@ def with_slots(pinned: PinnedRows, markers: Sequence[str]) -> PinnedRows | None:
 
 
 def _with_slot(constant: Constant, slots: Mapping[str | int, int]) -> Constant | None:
+    """Bind a marker constant to its literal's slot, or return None if it has none.
+
+    Parameters, Booleans and NULL are returned unchanged.
+    """
     if constant.parameter is not None or isinstance(constant.literal, bool | None):
         return constant
     slot = slots.get(constant.literal)

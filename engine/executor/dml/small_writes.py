@@ -51,6 +51,7 @@ def _known(context: Context, sql: str, parameters: Parameters) -> KnownWrite | N
 
 
 def _run(context: Context, known: KnownWrite, sql: str, parameters: Parameters) -> Result | None:
+    """Lock a cached write's keys and run its SQL on its shard. Return None if it needs the general path."""
     shape, table, connections = known.shape, known.shape.table, context.connections
     transactions = connections.transactions
     exact = wants_exact(context.wants_returned, sql, table) if shape.returning else None

@@ -214,6 +214,7 @@ def _joined(change: StagedChange, shard: int, source: str) -> tuple[str, str, st
 
 
 def _leave_sql(change: StagedChange, shard: int, source: str) -> str:
+    """Return the DELETE that removes the rows of a shard that match the staged rows in `source`."""
     target, rows, found = _joined(change, shard, source)
     return f"DELETE FROM {target} USING {rows} WHERE {found}"
 
@@ -235,12 +236,14 @@ def _stay_sql(change: StagedChange, shard: int, source: str) -> str:
 
 
 def _sets(step: Step) -> str:
+    """Return the SET list that assigns a step's staged new values to its columns."""
     return ", ".join(
         f"{quote_identifier(column)} = {_CHANGE}.{value_name(step.number, column)}" for column in step.columns
     )
 
 
 def _clause(step: Step) -> str:
+    """Return the WHEN clause of a MERGE that deletes, updates or inserts the staged rows of one step."""
     condition = f"AND {_CHANGE}.{STEP} = {step.number} THEN"
     if step.action is Action.DELETE:
         return f"WHEN MATCHED {condition} DELETE"
@@ -254,6 +257,7 @@ def _clause(step: Step) -> str:
 
 
 def _arrive_sql(change: StagedChange, shard: int, step: Step, source: str) -> str:
+    """Return the MERGE that inserts rows moving into a shard, with their updated and unchanged values."""
     names = ", ".join(map(quote_identifier, change.insertable))
     values = ", ".join(
         f"{_CHANGE}.{value_name(step.number, name) if name in step.columns else old_name(name)}"
@@ -274,4 +278,5 @@ def _as_update(piece: Piece) -> Piece:
 
 
 def _returning(pieces: Sequence[Piece]) -> str:
+    """Return the RETURNING clause made of these pieces, or "" if there are none."""
     return " RETURNING " + "".join(piece.text for piece in pieces) if pieces else ""

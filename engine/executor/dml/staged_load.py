@@ -49,7 +49,10 @@ def are_arrow_safe(columns: Iterable[Column]) -> bool:
 def load_staged(
     connections: SessionConnections, participant: Participant, job: Load, batch: LocalBatch | None
 ) -> Loaded:
-    """Run a job like `load`, but through a staging table. Raises errors.Error."""
+    """Store a load's rows in a gateway table, insert each shard's share, and return the outcome.
+
+    Raises errors.Error.
+    """
     reader = connections.gateway
     stage = f"memory.duckraft.{quote_identifier(f'load {uuid.uuid4().hex}')}"
     strategy = job.table.strategy
@@ -88,7 +91,7 @@ def load_staged(
 
 
 def _marks(reader: duck.Connection, stage: str, job: Load) -> Iterator[Hashable]:
-    """Return the mark of each input row, for `in_order`."""
+    """Return each input row's shard number or key hash, by which RETURNING rows are put in input order."""
     mark = hash_of(job.identified_by) if job.identified_by else SHARD
     return (found for (found,) in duck.rows(reader, f"SELECT {mark} FROM {stage}{_input_order(job)}"))
 

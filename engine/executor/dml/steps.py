@@ -117,11 +117,13 @@ def capture_into(
 
 
 def _new_name(context: Context, stack: ExitStack) -> str:
+    """Return a unique name for a temporary table, and have `stack` drop that table on exit."""
     name = f"temp.__duckraft_passed_{next(_numbers)}"
     stack.callback(_drop, context.connections.gateway, name)
     return name
 
 
 def _drop(connection: duck.Connection, name: str) -> None:
+    """Drop a temporary table that passed rows between steps, ignoring errors."""
     with suppress(Error):  # The error that ended the statement is the one to report.
         duck.drop_table(connection, name)

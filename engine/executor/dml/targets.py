@@ -86,6 +86,7 @@ class WriteTargets:
         return [catalog.tables[key] for key in sorted(found.get(table.key, ())) if key in catalog.tables]
 
     def _target(self, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+        """Return the shards and keys that a statement can write in its table, or None for a non-catalog table."""
         match statement.kind:
             case StatementKind.INSERT:
                 return _insert_target(self._gateway, statement.numbered, parameters)
@@ -100,6 +101,7 @@ class WriteTargets:
 
 
 def _insert_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+    """Return the shards and keys that an INSERT must lock, all if unknown, or None for a non-catalog table."""
     parts = statement.insert
     table = None if parts is None else gateway.find_placed(parts.name)
     if parts is None or table is None:
@@ -117,6 +119,7 @@ def _insert_target(gateway: Gateway, statement: Statement, parameters: Parameter
 
 
 def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameters) -> WriteTarget | None:
+    """Return the shards and keys that an UPDATE, DELETE or MERGE must lock, or None for a non-catalog table."""
     planned = planned_change(gateway, statement, parameters)
     if planned is None:
         return None
@@ -133,6 +136,7 @@ def _modify_target(gateway: Gateway, statement: Statement, parameters: Parameter
 
 
 def _whole(table: Table) -> WriteTarget:
+    """Return a write target that covers all rows of a table, on all its shards."""
     return WriteTarget(table, table.homes)
 
 

@@ -158,8 +158,10 @@ def record_native_write(context: Context, statement: Statement) -> None:
 
 
 def run_hidden(context: Context, statement: Statement, parameters: Parameters) -> Result | None:
-    """Run a statement for which `shadows_table` is true, or return None if the usual path is correct. Raises
-    errors.Error."""
+    """Run a statement in which a temporary table may shadow a permanent one, directly in DuckDB.
+
+    Return None if the usual path is correct. Raises errors.Error.
+    """
     sql = statement.text
     connection = context.connections.gateway
     fill_system_tables(context.gateway, sql)

@@ -212,6 +212,7 @@ class _Steps:
         return old or rows, rows, capture_into(context, rows, event.table, head, run)
 
     def _truncate(self, statement: Statement, events: Sequence[Event]) -> Result:
+        """Run a TRUNCATE, capturing the deleted rows that triggers read, and then fire its AFTER triggers."""
         captured = [
             self._write_and_capture(event, None) if event.passes_rows else ("", "", 0) for event in events
         ]
@@ -237,6 +238,7 @@ class _Steps:
                 raise
 
     def _body(self, trigger: Trigger, old: str, new: str) -> str:
+        """Return a trigger's body as SQL that reads the affected rows from the tables `old` and `new`."""
         parts = trigger.parts
         if parts.for_each_row:
             return for_all_rows(self.context.gateway, trigger, new)

@@ -19,7 +19,10 @@ if TYPE_CHECKING:
 
 
 def with_uploaded_rows(context: Context, rows: pa.RecordBatchReader, run: Callable[[], Result]) -> Result:
-    """Call `run` while `rows` can be read, once, as the table HANDED_IN. Raises errors.Error."""
+    """Call `run` while `rows` can be read, once, as the table INPUT_ROWS, and return its buffered result.
+
+    Raises errors.Error.
+    """
     refresh_temporaries(context)  # Do this first, because DuckDB lists the uploaded rows as a temporary view.
     connections = context.connections
     with ExitStack() as cleanup:
