@@ -175,6 +175,7 @@ class GatewayBinder:
         return round(self._estimate.rows)
 
     def _tree(self, sql: str) -> Any:
+        """Return DuckDB's syntax tree of a query without source positions, or None if it does not parse."""
         tree = _none_on_error(lambda: duck.syntax_tree(self._ask(), sql))
         return None if tree is None or tree["error"] else _without_positions(tree)
 
@@ -185,6 +186,7 @@ class GatewayBinder:
         return self._aliases
 
     def _ask_about_functions(self, question: str) -> list[tuple[Any, ...]]:
+        """Run a query over `duckdb_functions()`, caching the rows per process if only built-in functions exist."""
         if self._has_more_functions():
             return duck.rows(self._ask(), question.format(asked=_EVERY))
         if question not in _about_built_in:
@@ -213,6 +215,7 @@ def _estimate(operator: dict[str, Any]) -> int | None:
 
 
 def _without_positions(value: Any) -> Any:
+    """Copy a syntax tree without source positions, and with integer and string literals reduced to their text."""
     if isinstance(value, dict):
         if value.get("kind") in ("INTEGER", "STRING") and "text" in value:
             # `INTERVAL 90 DAY` and `INTERVAL '90' DAY` are the same interval; sqlglot writes the second for the first.
@@ -224,6 +227,7 @@ def _without_positions(value: Any) -> Any:
 
 
 def _renamed(value: Any, canonical_names: Mapping[str, str]) -> Any:
+    """Copy a syntax tree with function aliases, date parts, type names and IS NOT NULL in canonical spelling."""
     if isinstance(value, dict):
         renamed = {key: _renamed(inner, canonical_names) for key, inner in value.items()}
         name = str(value.get("function_name"))

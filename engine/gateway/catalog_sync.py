@@ -76,6 +76,7 @@ def tables_with_views(catalog: Catalog) -> list[Table]:
 
 
 def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
+    """Apply the comments that were added, changed or removed between two catalogs to the gateway."""
     said, kept = set(before.comments), {comment.key for comment in after.comments}
     texts = [comment.undoing_sql for comment in before.comments if comment.key not in kept]
     texts += [comment.sql for comment in after.comments if comment not in said]
@@ -85,6 +86,7 @@ def _show_comments(gateway: Gateway, before: Catalog, after: Catalog) -> None:
 
 
 def _versions(tables: Iterable[Table]) -> Iterable[tuple[tuple[str, str], int]]:
+    """Yield the key and schema version of each table."""
     return ((table.key, table.version) for table in tables)
 
 
@@ -102,6 +104,7 @@ def make_schemas(gateway: Gateway, catalog: Catalog) -> None:
 
 
 def _drop(gateway: Gateway, definition: Definition) -> None:
+    """Drop a view, macro or type from the gateway's DuckDB, ignoring errors."""
     name = f"{HOME}.{quote_identifier(definition.schema)}.{quote_identifier(definition.name)}"
     with suppress(Error):
         duck.execute(gateway.instance, f"DROP {definition.kind} IF EXISTS {name}")

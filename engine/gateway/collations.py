@@ -49,6 +49,7 @@ class Collations:
 
 
 def _has_collate(definition: str) -> bool:
+    """Return whether DDL contains the keyword COLLATE outside strings and quoted names."""
     return (
         _COLLATE.search(definition) is not None and _COLLATE.search(_QUOTED.sub("", definition)) is not None
     )

@@ -28,12 +28,14 @@ class _SequenceNameCache:
         )
 
     def of(self, table: Table) -> dict[str, tuple[str, ...]]:
+        """Return the cached sequence name of each auto-increment column, by folded column name."""
         known = self._known.get(table.key)
         if known is None or known[0] is not table:
             known = self._known[table.key] = (table, self._read(table))
         return known[1]
 
     def _read(self, table: Table) -> dict[str, tuple[str, ...]]:
+        """Ask DuckDB which columns have `nextval(…)` as their whole default, and map them to the sequence names."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             defaults, _ = defaults_and_generated(connection, defining_table(table))
         texts = {folded(column): at_gateway(default or "") for column, default in defaults.items()}

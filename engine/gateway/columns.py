@@ -62,7 +62,7 @@ def insertable_columns(gateway: Gateway, table: Table) -> list[Insertable]:
 
 
 def described_columns(gateway: Gateway, table: Table) -> TableColumns:
-    """Describe all columns of a local or distributed table."""
+    """Return a table's insertable columns with their defaults, and its generated columns, cached per catalog."""
     catalog = gateway.placed
     if (
         catalog.pending is not None
@@ -90,6 +90,7 @@ class _ColumnCache:
 
 
 def _described(gateway: Gateway, table: Table) -> TableColumns:
+    """Read a table's column defaults and generated columns from DuckDB, bypassing the cache."""
     defined = defining_table(table)
     with gateway.internal_connection(about_rows=False) as connection:
         described = duck.rows(connection, f"DESCRIBE {defined}")
@@ -118,6 +119,7 @@ def sequence_defaults(gateway: Gateway, table: Table, given: Sequence[str]) -> l
 
 
 def _at_gateway(default: str | None) -> str | None:
+    """Restore the `nextval` calls in a column default that comes from a shard. None stays None."""
     return None if default is None else at_gateway(default)
 
 

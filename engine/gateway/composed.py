@@ -102,6 +102,7 @@ def shown_as(internal: str, name: str) -> Iterator[None]:
 
 @contextmanager
 def _positions(moved: Callable[[int], int | None]) -> Iterator[None]:
+    """Map the position of any error in the block through `moved`, and re-raise the error."""
     try:
         yield
     except Error as error:

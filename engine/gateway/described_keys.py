@@ -27,7 +27,7 @@ _TRACED = {"null": 2, "key": 3, "default": 4}
 def with_key_marks(
     gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters
 ) -> str | None:
-    """Return a query to run in place of such a DESCRIBE, or None if there is nothing to mark."""
+    """Rewrite the DESCRIBE of a query or view to mark its key columns, or return None if there are none to mark."""
     if first_word(sql) not in ("DESC", "DESCRIBE"):
         return None
     tables = reachable_tables(sql, gateway.catalog, gateway.catalog.ready_tables())
@@ -52,7 +52,7 @@ def with_key_marks(
 
 
 def _stand_in(connection: duck.Connection, table: Table) -> str:
-    """Return the statement that creates what the table's view reads on this connection."""
+    """Return DDL for a temporary stand-in for a table's rows: an empty table with its keys, or else a view."""
     name = quote_identifier(rows_name(table))
     if not local_constraints(table) or (text := text_of(connection, table)) is None:
         return f"CREATE TEMP VIEW {name} AS FROM {shard_table(table, 0)}"

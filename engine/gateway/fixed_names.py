@@ -47,7 +47,7 @@ class KnownNames:
 
     @classmethod
     def of(cls, catalog: Catalog) -> KnownNames:
-        """Collect the names in a catalog."""
+        """Collect the schema-qualified names of a catalog's tables, views, macros and types."""
         defined = [known.key for known in catalog.definitions]
         return cls(
             frozenset(catalog.tables).union(
@@ -73,7 +73,7 @@ class KnownNames:
         return f"{HOME}.main." if ("main", name) in known else ""
 
     def marked(self, mention: Mention, schema: str) -> str:
-        """Return the `qualifier` in a spelling that distinguishes it from what users write."""
+        """Return the prefix that fully qualifies a reference, in a letter case that shows it was added, or ""."""
         spelling = _WITH_SCHEMA if len(mention.name) == 1 else _ALONE
         return self.qualifier(mention, schema).replace(HOME, spelling, 1)
 
@@ -188,4 +188,5 @@ def _may_be_temporary(mention: Mention) -> bool:
 
 
 def _is_main(schema: str) -> bool:
+    """Return whether a schema name is `main`, ignoring case."""
     return folded(schema) == "main"

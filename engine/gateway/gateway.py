@@ -162,6 +162,7 @@ class Gateway:
         return self.instance_in_any_state
 
     def _use(self, instance: duck.Connection) -> None:
+        """Adopt a DuckDB instance, and bind the memory budget, shard files, views and temporary directory to it."""
         self.instance_in_any_state = instance
         """This is only for restarting and closing. All other code uses `instance`."""
         self.transactions.memory.attach(instance, duck.options_of(instance)[1])
@@ -253,15 +254,15 @@ class Gateway:
         return self.catalog.shard(number).node if self.cluster is None else self.cluster.node
 
     def find_table(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name of one to three parts to a local table, for access to its shards."""
+        """Resolve a name of one to three parts to a local table or None, for access to its shards."""
         return None if self.is_elsewhere(name) else self.catalog.table(*self.schema_and_name(name))
 
     def find_placed(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name to a local or distributed table, for access to its rows through a participant."""
+        """Resolve a name to a local or distributed table or None, for access to its rows through a participant."""
         return None if self.is_elsewhere(name) else self.placed.table(*self.schema_and_name(name))
 
     def find_listed(self, name: tuple[str, ...]) -> Table | None:
-        """Resolve a name to a local or distributed table, to check its existence, columns or keys."""
+        """Resolve a name to a local or distributed table or None, to check its existence, columns or keys."""
         return None if self.is_elsewhere(name) else self.catalog.listed_table(*self.schema_and_name(name))
 
     def find_grouped(self, name: tuple[str, ...]) -> DistributedTable | None:
@@ -365,6 +366,7 @@ class Gateway:
 
     @cached_property
     def _own_coordination(self) -> Store:
+        """Return the in-process coordination store that a database without a cluster uses."""
         from ..consensus.coordination.local_store import LocalStore
 
         # Revisions serve as lock tokens, which must keep increasing when another process opens the database.

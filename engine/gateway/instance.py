@@ -20,7 +20,7 @@ _RESTRICTIONS = ("allow", "autoinstall_known", "autoload", "disabled_filesystems
 
 
 def open_instance(threads: int | None = None, memory_limit: str | None = None) -> duck.Connection:
-    """Open and initialize an instance. The arguments are those of `duck.open_instance`. Raises errors.Error."""
+    """Open a DuckDB instance with the gateway's schemas and macros, and no shards. Raises errors.Error."""
     return initialize_instance(duck.open_instance(threads, memory_limit))
 
 
@@ -38,6 +38,7 @@ def restore_settings(instance: duck.Connection, settings: Mapping[str, str]) -> 
 
 
 def _set(instance: duck.Connection, name: str, value: str) -> Error | None:
+    """Set a global DuckDB setting, and return the error if that fails, or None on success."""
     try:
         duck.execute(instance, f"SET GLOBAL {quote_identifier(name)} = {quote_string(value)}")
     except Error as error:

@@ -54,12 +54,15 @@ _FIELDS = {
 
 
 def field_sql(comment: str, name: str) -> str:
-    """Return SQL for one field of a description, given SQL for the view's comment."""
+    """Return SQL that extracts one field from the JSON key description in a view's comment."""
     return f"(from_json({comment}, '{json.dumps({name: _FIELDS[name]})}'))['{name}']"
 
 
 def keys_json(connection: duck.Connection, table: Table, text: str | None) -> str:
-    """Return the description of a table. `text` is its shards' CREATE TABLE, if it has local constraints."""
+    """Return a JSON description of a table's keys and indexes, for the comment of its view.
+
+    `text` is its shards' CREATE TABLE, if it has local constraints.
+    """
     written = partial(written_name, connection)
     constraints = list(_constraints(connection, table))
     keys = (key for key in table.declared_global_keys if key.kind is not KeyKind.INDEX and not key.deferrable)
@@ -176,8 +179,10 @@ def _plain_text(
 
 
 def _timing(key: ForeignKey | UniqueKey) -> str:
+    """Return a constraint's DEFERRABLE and INITIALLY DEFERRED clauses, or "" if it has neither."""
     return " DEFERRABLE" * key.deferrable + " INITIALLY DEFERRED" * key.deferred
 
 
 def _listed(names: tuple[str, ...], written: Callable[[str], str] = quote_identifier) -> str:
+    """Return the names, quoted by `written`, as a comma-separated list."""
     return ", ".join(map(written, names))

@@ -35,7 +35,7 @@ class Mention:
 
 
 def mentions(connection: duck.Connection, queries: Sequence[str]) -> list[list[Mention]]:
-    """Return the references of each query. A query that DuckDB cannot serialize has none."""
+    """Return the relations, functions and types that each query names, or none if DuckDB cannot serialize it."""
     trees = duck.rows(connection, _SERIALIZE, [queries]) if queries else []
     return [list(_inside(json.loads(tree).get("statements", []), frozenset())) for (tree,) in trees]
 

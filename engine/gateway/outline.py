@@ -167,7 +167,10 @@ def scratch(gateway: Gateway, name: str = NAME) -> Iterator[duck.Connection]:
 
 @contextmanager
 def outline(gateway: Gateway, name: str = NAME) -> Iterator[Outline]:
-    """Build the outline for the duration of the block. The caller holds a lock, as for `scratch`."""
+    """Yield a temporary in-memory database with this database's schema and no rows.
+
+    The caller's lock must keep the name unique.
+    """
     with scratch(gateway, name) as connection:
         duck.execute(connection, f"SET search_path = '{SEARCH_PATH}'")
         # What incremental views store is valid only in this database, and jobs build it again.
@@ -217,6 +220,7 @@ def _named_sequence(schema: str, name: str, sql: str) -> str:
 
 
 def _is_partial(index: Definition) -> bool:
+    """Return whether an index definition has a WHERE clause."""
     return any(lexeme.upper == "WHERE" for lexeme in significant(index.sql))
 
 

@@ -119,7 +119,7 @@ class SequenceBlocks:
             self._blocks.update(blocks)
 
     def has_reserved(self, name: str, values: Iterable[int]) -> bool:
-        """Return whether values that were drawn from the sequence of this unqualified name need no `settle`."""
+        """Return whether these values are all in the durably reserved block of the sequence with this bare name."""
         keys = [one.key for one in self._gateway.catalog.sequences if one.key[1] == name.lower()]
         block = self._blocks.get(keys[0]) if len(keys) == 1 else None
         return block is not None and all(min(block) <= value <= max(block) for value in values)
@@ -178,6 +178,7 @@ class SequenceBlocks:
 
 
 def _reserving(catalog: Catalog, reserved: dict[_Key, int]) -> Catalog:
+    """Return a copy of the catalog in which each given sequence is reserved up to the given value."""
     changed = tuple(
         replace(known, reserved=reserved[known.key], first=None) if known.key in reserved else known
         for known in catalog.sequences

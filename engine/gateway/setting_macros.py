@@ -70,4 +70,5 @@ def as_written(name: str) -> str:
 
 
 def _reads_own(name: Lexeme) -> bool:
+    """Return whether a lexeme is a string literal that names one of duckraft's own settings."""
     return name.kind is Kind.STRING and name.text.strip("'").lower() in READABLE

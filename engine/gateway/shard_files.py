@@ -130,6 +130,7 @@ class ShardFiles:
             sync_directory(self._directory.path / SHARDS_NAME)
 
     def _admit(self, numbers: Sequence[int]) -> None:
+        """Register newly attached shards with the transaction layer, so that statements can use them."""
         for number in numbers:
             self._transactions.add_shard(number, self._instance)
 
@@ -139,6 +140,7 @@ class ShardFiles:
         return str(path.relative_to(self._directory.path)) if path and self._directory else None
 
     def _path(self, number: int) -> Path | None:
+        """Return the path of a shard's DuckDB file, or None for an in-memory database."""
         if self._directory is None:
             return None
         if number == REFERENCE_SHARD:

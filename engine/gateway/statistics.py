@@ -84,7 +84,7 @@ class ShardStatistics:
         return self.bytes_of(table, self.rows(table, shard))
 
     def rough_bytes(self, table: Table, rows: int) -> int:
-        """Return an estimate like `bytes_of` that needs no query. Unmeasured values count 8 bytes each."""
+        """Estimate the bytes of some rows of a table without a query. Unmeasured values count 8 bytes each."""
         _, width = self._widths.get(table.key, (0, 8 * len(table.columns)))
         return round(rows * width)
 
@@ -93,7 +93,7 @@ class ShardStatistics:
         return round(rows * self._width(table)) if rows else 0
 
     def recent_bytes(self, table: Table, shard: int) -> int:
-        """Return an estimate like `bytes` that may be a second old, for frequent callers that need no precision."""
+        """Estimate the uncompressed bytes of a table's shard cheaply, from row counts that may be a second old."""
         as_of = (self._gateway.catalog.version, self._gateway.versions.total)
         if time.monotonic() - self._read_s > _RECENT_S and as_of != self._rows_as_of:
             is_flushed = all(
@@ -172,6 +172,7 @@ class ShardStatistics:
         return known[1]
 
     def _column_widths(self, table: Table, number: int) -> list[float]:
+        """Estimate the bytes per value of each column, taking string lengths from one shard's statistics."""
         texts = [column.name for column in table.columns if _TEXT.match(column.type)]
         lengths: dict[str, float] = {}
         if texts:

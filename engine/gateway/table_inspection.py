@@ -43,7 +43,7 @@ Fetch = Callable[[Table, str], str]
 
 
 def inspection_sql(gateway: Gateway, sql: str, fetch: Fetch = lambda _, call: call) -> str | None:
-    """Rewrite a statement that would describe a table's gateway view. Return None for any other statement."""
+    """Rewrite DESCRIBE, `table_info` and the like to show a table instead of its gateway view, or return None."""
     if not _may_list(sql):
         return None
     lexemes = significant(sql)
@@ -74,6 +74,7 @@ def _may_list(sql: str) -> bool:
 
 
 def _begins_description(lexemes: list[Lexeme], index: int) -> bool:
+    """Return whether this lexeme is a DESCRIBE, DESC or SHOW that begins the statement or a subquery."""
     return lexemes[index].upper in _DESCRIBES and (index == 0 or lexemes[index - 1].text == "(")
 
 
@@ -161,10 +162,12 @@ def _marks(gateway: Gateway, name: tuple[str, ...]) -> str:
 
 
 def _key_columns(gateway: Gateway, name: tuple[str, ...], kind: KeyKind) -> list[str]:
+    """Return the columns of all of a table's duckraft-enforced keys of this kind, or [] for an unknown table."""
     table = gateway.find_listed(name)
     keys = () if table is None else table.unique_keys
     return [column for key in keys if key.kind is kind for column in key.columns]
 
 
 def _listed(names: list[str]) -> str:
+    """Return the names as an SQL list of string literals."""
     return f"[{', '.join(map(quote_string, names))}]"

@@ -27,7 +27,10 @@ _SHAPE = [{**dict.fromkeys(_TEXTS, "VARCHAR"), "columns": ["VARCHAR"], "trigger_
 
 
 def view_sql(triggers: Sequence[Trigger]) -> str:
-    """Return the statement that creates the view. It omits the columns that are joined in from `duckdb_schemas()`."""
+    """Return the CREATE VIEW that lists these triggers for `duckdb_triggers()`.
+
+    It omits the columns that are joined in from `duckdb_schemas()`.
+    """
     rows = [
         {
             "schema_name": one.definition.schema,

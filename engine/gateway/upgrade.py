@@ -43,6 +43,7 @@ def upgrade(
 def _add_logs(
     instance: duck.Connection, directory: DataDirectory, store: CatalogStore, catalog: Catalog
 ) -> None:
+    """Upgrade a database from before format 3: give each shard an empty log, convert its file, save the catalog."""
     if has_wal(directory):
         raise _outdated_catalog(directory, directory.wal_path)
     directory.check_shard_files(known.file for known in catalog.shards if known.file)
@@ -64,6 +65,7 @@ def _make_log(directory: DataDirectory, catalog: Catalog, number: int) -> None:
 
 
 def _outdated_catalog(directory: DataDirectory, path: Path) -> CatalogFileError:
+    """Return the error for a catalog file that is older than the WAL at `path`."""
     return CatalogFileError(
         f'''catalog file "{directory.path / "catalog.json"}" is older than the WAL in "{path}"''',
         hint="The files are from different points in time. Restore the directory from one backup.",

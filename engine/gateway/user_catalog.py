@@ -83,10 +83,12 @@ def _of_tables(homes: str, shards: str, function: str, replaced: str, completed:
 
 
 def _without_internal(function: str) -> str:
+    """Return a query of a DuckDB catalog function that omits duckraft's internal databases and schemas."""
     return f"SELECT * FROM system.main.{function}() WHERE {_NOT_INTERNAL}"
 
 
 def _settings(values: Mapping[str, str]) -> str:
+    """Return the query behind `duckdb_settings()`, which adds emulated values and duckraft's own settings."""
     return f"""
         SELECT * REPLACE (coalesce(CAST(getvariable('{EMULATED_SETTINGS_VARIABLE}') AS MAP(VARCHAR, VARCHAR))[name],
                                    CASE name WHEN 'search_path' THEN '' ELSE value END) AS value,
@@ -240,7 +242,7 @@ FUNCTIONS = {
 
 
 def make(connection: duck.Connection) -> None:
-    """Create the schemas and the macros on a gateway connection."""
+    """Create the macros that shadow `duckdb_tables()` and DuckDB's other catalog functions, and their schemas."""
     macros = [_table_macro(name, query) for name, query in FUNCTIONS.items()]
     schemas = [f"CREATE SCHEMA IF NOT EXISTS {schema}" for schema in (SCHEMA, f"{HOME}.{VIEWS}")]
     # Send one script, so that a background thread waits for the GIL once instead of once per statement.
@@ -280,7 +282,7 @@ def _table_macro(name: str, query: str) -> str:
 
 
 def _settings_macro(text: str) -> str:
-    """Return a macro like `_table_macro`, with the arguments that make DuckDB list its hidden settings."""
+    """Return the CREATE MACRO for `duckdb_settings()`, whose arguments make DuckDB list its hidden settings."""
     options = ("debug", "deprecated", "include_all")
     given = " || ', ' || ".join(
         f"'{name} := ' || CAST(CAST({name} AS BOOLEAN) AS VARCHAR)" for name in options
@@ -293,5 +295,6 @@ def _settings_macro(text: str) -> str:
 
 
 def _reader(values: Mapping[str, str]) -> str:
+    """Return the CREATE MACRO that stands in for `current_setting()` of duckraft's own settings."""
     reader = f"(SELECT s.value FROM ({rows_sql(values)}) AS s WHERE s.name = lower(setting))"
     return f"CREATE OR REPLACE MACRO {SCHEMA}.{READER}(setting) AS {with_full_names(reader)}"

@@ -19,6 +19,7 @@ from ..interruption import CancellableLock
 
 
 class _ThreadCounter(threading.local):
+    """This counter has a separate value in each thread, starting at 0."""
     count = 0
 
 
@@ -70,7 +71,7 @@ class ShardVersions:
 
     @property
     def told(self) -> int:
-        """Return how often the calling thread has entered `changing`."""
+        """Return how many shard writes the calling thread has declared with `changing`."""
         return self._declared_writes.count
 
     def all_changed(self) -> None:

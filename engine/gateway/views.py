@@ -79,6 +79,7 @@ class GatewayViews:
         self.make_definitions()
 
     def _with_texts(self, tables: Sequence[Table]) -> list[tuple[Table, str | None]]:
+        """Pair each table with its shards' CREATE TABLE text, or with None if it has no local constraints."""
         texts = texts_of(self._instance, [table for table in tables if local_constraints(table)])
         return [(table, texts.get(table.key)) for table in tables]
 
@@ -99,7 +100,7 @@ class GatewayViews:
                 duck.execute(self._instance, sql)
 
     def _keys_sql(self, table: Table, text: str | None = None) -> list[str]:
-        """Return the statements after which the lists (`user_catalog.py`) have a table's keys and indexes."""
+        """Return the COMMENT that stores a table's keys and indexes for `user_catalog.py`, or [] if it has none."""
         if not (table.enforced_keys or table.indexes):
             return []
         return [

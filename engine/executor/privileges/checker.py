@@ -57,15 +57,15 @@ class Checker:
         )
 
     def inner(self, sql: str) -> None:
-        """Check a nested statement."""
+        """Raise ProgrammingError unless the principal may run a statement nested in this one."""
         self._check_statement(self.context, self.principal, Statement(sql), self.object_checker.trace)
 
     def query(self, sql: str) -> None:
-        """Check a query."""
+        """Raise ProgrammingError unless the principal may use every relation and function in a query."""
         self.object_checker.check(uses_of_query(self.connection, sql))
 
     def expressions(self, text: str) -> None:
-        """Check a list of expressions, which may be empty."""
+        """Raise ProgrammingError unless the principal may use everything in an expression list, which may be empty."""
         if text:
             self.object_checker.check(uses_of_expressions(self.connection, text))
 

@@ -50,6 +50,7 @@ class ColumnSearch:
         return self.finds(list(part.values()), aliases, is_direct=is_direct)
 
     def _in_query(self, node: _Node, outer: frozenset[str], *, is_direct: bool) -> bool:
+        """Return whether a query node may read a hidden column, with its own aliases of the table in scope."""
         sources = [node, *_relations([node.get(key) for key in _SOURCES])]
         own = {(one.get("alias") or self._table).lower() for one in sources if self._is_table(one)}
         is_direct = bool(own) or (is_direct and (node.get("from_table") or {}).get("type") == "EMPTY")
@@ -61,9 +62,11 @@ class ColumnSearch:
         )
 
     def _is_table(self, node: _Node) -> bool:
+        """Return whether a node names the searched table, in whatever schema."""
         return [part.lower() for part in name_in(node)[-1:]] == [self._table]
 
     def _reads(self, node: _Node, aliases: frozenset[str], *, is_direct: bool) -> bool:
+        """Return whether a node itself, such as a column, star, join or macro call, may read a hidden column."""
         match node.get("class") or node.get("type"):
             case "COLUMN_REF":
                 return self._is_hidden(node["column_names"], aliases)

@@ -33,6 +33,7 @@ OBJECT_KINDS = {
 
 
 def create_table(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for CREATE TABLE, including those for its query, expressions and foreign keys."""
     parts = statement.create_table
     sql = parts.without_storage(cut_on_commit(statement.text)[0])
     if not parts.temporary:
@@ -51,6 +52,7 @@ def create_table(checker: Checker, statement: Statement) -> None:
 
 
 def _folded(name: Name) -> Name:
+    """Return a name schema-qualified and case-folded, so that names can be compared."""
     return tuple(map(folded, in_database(name)))
 
 
@@ -74,6 +76,7 @@ def _check_calls_no_macro(checker: Checker, sql: str) -> None:
 
 
 def create_definition(checker: Checker, statement: Statement) -> None:
+    """Check the privileges to create or replace a view, macro, type or schema, and those that its body needs."""
     sql = statement.text
     kind = statement.object_kind
     is_macro = kind in ("MACRO", "FUNCTION")
@@ -174,6 +177,7 @@ def _superuser_only_error(checker: Checker, statement: Statement, kind: str) -> 
 
 
 def _index(checker: Checker, statement: Statement) -> None:
+    """Require ownership of the table for CREATE, DROP or COMMENT ON INDEX. ALTER INDEX is refused."""
     name = statement.target
     if not name or statement.kind is StatementKind.ALTER:
         raise _superuser_only_error(checker, statement, "INDEX")
@@ -195,6 +199,7 @@ def _index(checker: Checker, statement: Statement) -> None:
 
 
 def create_sequence(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for CREATE SEQUENCE: DEFINE unless it is temporary, and ownership to replace one."""
     checker.words(statement.text)
     if statement.is_temporary:
         return

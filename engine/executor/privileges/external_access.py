@@ -124,6 +124,7 @@ class _ExternalAccessSearch:
         return any(map(self._is_file, names)) or any(map(self._is_external_call, uses.calls))
 
     def _is_file(self, name: Name) -> bool:
+        """Return whether a relation name is a file path, or a view that accesses something outside the database."""
         gateway = self._context.gateway
         if folded(name[-1]) in self._context.temporaries and name[:-1] in ((), ("temp",)):
             rows = duck.rows(self._context.connections.gateway, _TEMPORARY_VIEWS, [name[-1]])
@@ -137,9 +138,11 @@ class _ExternalAccessSearch:
         return any(self._is_first(f"{schema}.{last}") and self._view(view.sql) for view in views)
 
     def _view(self, text: str) -> bool:
+        """Return whether the query of a CREATE VIEW statement accesses anything outside the database."""
         return self.has(uses_of_query(self._connection, query_of_view(text)))
 
     def _is_external_call(self, call: Call) -> bool:
+        """Return whether a call may read files or secrets or needs a superuser, directly or through a macro."""
         *qualifiers, last = (part.lower() for part in call.name)
         if _INTERNAL_SCHEMAS.intersection(qualifiers):
             return False
@@ -154,10 +157,12 @@ class _ExternalAccessSearch:
         return last in REFUSED_SCALARS
 
     def _macro(self, kind: str, text: str) -> bool:
+        """Return whether a macro's body accesses anything outside the database."""
         ask = uses_of_query if kind == "table_macro" else uses_of_expressions
         return self.has(ask(self._connection, text))
 
     def _is_first(self, key: str) -> bool:
+        """Mark a view or macro as visited, and return whether this is the first visit."""
         is_first = key not in self._seen
         self._seen.add(key)
         return is_first

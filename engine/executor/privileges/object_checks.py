@@ -134,11 +134,15 @@ class ObjectChecker:
             self._checker_for(role).check(uses)
 
     def _note_names(self, uses: Uses) -> None:
+        """Record the names of the called functions and of the CTEs in the trace."""
         self.trace.functions.update(call.name[-1].lower() for call in uses.calls)
         self.trace.ctes.update(map(str.lower, uses.ctes))
 
     def check_stored(self, uses: Uses) -> None:
-        """Run `check` for a stored definition, which would read a file once a table with a file-like name is gone."""
+        """Check the privileges for a view's or macro's body. A table with a file-like name also needs READ_FILES.
+
+        The definition would read a file once that table is gone.
+        """
         if any(map(_may_become_file, uses.reads)):
             self.require(Privilege.READ_FILES)
         self.check(uses)
@@ -231,6 +235,7 @@ class ObjectChecker:
         self._check_outside(name, right)
 
     def _check_columns(self, name: Name, target: Object, right: TablePrivilege, uses: Uses | None) -> None:
+        """Raise ProgrammingError unless column privileges cover every column that the statement may use."""
         catalog, error = self._gateway.catalog, denied_on(name, right)
         granted, table = (
             catalog.access.granted_columns(self._principal.name, target, right),
@@ -315,10 +320,12 @@ class ObjectChecker:
         return True
 
     def _only_read(self, right: TablePrivilege) -> None:
+        """Raise ProgrammingError for any access to a system table other than SELECT."""
         if right is not TablePrivilege.SELECT:
             raise denied("system tables are read-only")
 
     def _check_temporary(self, name: str) -> None:
+        """Check the privileges that a temporary view's query needs. A temporary table needs none."""
         if self._first("temporary view", name):
             for text in self._view_texts(name):
                 self.check(uses_of_query(self._connection, query_of_view(text)))
@@ -413,6 +420,7 @@ class ObjectChecker:
             )
 
     def _check_shown(self, shown: Name) -> None:
+        """Check `SHOW name`, which needs READ_FILES for a file path, and MONITOR for a hidden setting."""
         kind, *path = shown
         name = tuple(path)
         if kind == "SHOW" and not all(map(_PLAIN.fullmatch, name)):
@@ -425,6 +433,7 @@ class ObjectChecker:
             self.require(Privilege.MONITOR)
 
     def _check_call(self, call: Call) -> None:
+        """Raise ProgrammingError unless the principal may call this function or macro with these arguments."""
         *qualifiers, last = (part.lower() for part in call.name)
         known = self._native.tables if call.is_table else self._native.scalars | REFUSED_SCALARS
         is_ours = (
@@ -470,6 +479,7 @@ class ObjectChecker:
         return target is not None and target[1:] in self._gateway.catalog.tables
 
     def _check_table_function(self, name: str) -> None:
+        """Raise ProgrammingError unless the principal has the privilege that a table function needs."""
         if (
             quote_identifier(name) == NUMBERED
             and self._gateway.groups is None
@@ -535,6 +545,7 @@ class ObjectChecker:
         return self._bodies(name) if self._gateway.has_macro(name) else []
 
     def _bodies(self, name: str) -> list[tuple[Uses, str]]:
+        """Return the uses and the owner of each macro of this name in DuckDB's catalog, even an uncommitted one."""
         found: list[tuple[Uses, str]] = []
         for known, text, function_type, schema in duck.rows(self._connection, _MACROS):
             if str(known).lower() != name:
@@ -547,6 +558,7 @@ class ObjectChecker:
         return found
 
     def _check_sequence(self, call: Call) -> None:
+        """Require UPDATE on the sequence of a call such as `nextval`, whose name must be a string literal."""
         text = call.constants[0] if call.constants else None
         found = name_at(significant(text), 0) if text else None
         if found is None:

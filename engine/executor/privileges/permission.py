@@ -265,6 +265,7 @@ def _stays_inside(context: Context, statement: Statement) -> bool:
 
 
 def _principal(context: Context) -> Principal:
+    """Return the principal for the session's current role, or an anonymous one if there is no user or role."""
     control = context.gateway.access
     if not control.has_users and not context.client.role:
         return AnonymousPrincipal()

@@ -16,10 +16,12 @@ from .uses import unanalyzable_error, uses_of_dml, uses_of_merge, uses_of_query
 
 
 def query(checker: Checker, statement: Statement) -> None:
+    """Check the privileges on every relation and function that a query or CALL uses."""
     checker.query(statement.call.query if statement.call else statement.text)
 
 
 def advisory(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for the arguments of an advisory lock call, or else for the whole query."""
     call = statement.advisory
     if call is None:
         query(checker, statement)
@@ -28,6 +30,7 @@ def advisory(checker: Checker, statement: Statement) -> None:
 
 
 def row_locks(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for SELECT … FOR UPDATE or FOR SHARE, which also needs UPDATE on its local tables."""
     bare = without_row_locks(statement.text)
     uses = uses_of_query(checker.connection, bare)
     if bare != statement.text:
@@ -37,10 +40,12 @@ def row_locks(checker: Checker, statement: Statement) -> None:
 
 
 def explain(checker: Checker, statement: Statement) -> None:
+    """Require for EXPLAIN the privileges of the statement that it explains."""
     checker.inner(statement.explained.text)
 
 
 def show_catalog(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for a SHOW of a list, as a query of the system table behind it."""
     shown = parse_shown_list(statement)
     head = f"FROM {shown.relation}\n"
     query = f"{head}{statement.text[shown.rest_start :]}\n"
@@ -48,12 +53,14 @@ def show_catalog(checker: Checker, statement: Statement) -> None:
 
 
 def change(checker: Checker, statement: Statement) -> None:
+    """Check the privileges on everything that an INSERT, UPDATE or DELETE reads, writes and calls."""
     # A subquery that locks rows is checked for that when it runs, as a statement of its own.
     sql = without_row_locks(without_conflict_target(statement.text))
     checker.object_checker.check(uses_of_dml(checker.connection, with_one_row(sql)))
 
 
 def truncate(checker: Checker, statement: Statement) -> None:
+    """Require the TRUNCATE privilege on each table, and ownership for RESTART IDENTITY."""
     for text in truncations(statement.text):
         for name in uses_of_dml(checker.connection, text).deletes:
             checker.object_checker.check_relation(name, TablePrivilege.TRUNCATE)
@@ -62,6 +69,7 @@ def truncate(checker: Checker, statement: Statement) -> None:
 
 
 def merge(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for a MERGE: SELECT on all that it reads, and one on the target for each action."""
     parts = statement.change
     if parts is None:
         duck.parse(checker.connection, statement.text)  # Raise the syntax error, if any.
@@ -71,6 +79,7 @@ def merge(checker: Checker, statement: Statement) -> None:
 
 
 def copy_from(checker: Checker, statement: Statement) -> None:
+    """Require READ_FILES, and INSERT on the target table, for COPY … FROM."""
     checker.object_checker.require(Privilege.READ_FILES)
     checker.words(statement.text)
     if statement.target is None:
@@ -79,6 +88,7 @@ def copy_from(checker: Checker, statement: Statement) -> None:
 
 
 def copy_to(checker: Checker, statement: Statement) -> None:
+    """Require WRITE_FILES, and the privileges for the copied table or query, for COPY … TO."""
     sql = statement.text
     checker.object_checker.require(Privilege.WRITE_FILES)
     if (parts := statement.copy_to) is None:
@@ -92,6 +102,7 @@ def copy_to(checker: Checker, statement: Statement) -> None:
 
 
 def prepared(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for the statement that PREPARE defines or EXECUTE runs, and for its arguments."""
     command = statement.prepared
     if statement.verb == "PREPARE":
         checker.inner(command.body)
@@ -105,6 +116,7 @@ def prepared(checker: Checker, statement: Statement) -> None:
 
 
 def lock(checker: Checker, statement: Statement) -> None:
+    """Require the UPDATE privilege on each table of a LOCK TABLE."""
     asked = statement.lock
     if isinstance(asked, LockTable):
         for name in asked.tables:

@@ -16,6 +16,7 @@ from .uses import unanalyzable_error
 
 
 def setting(checker: Checker, statement: Statement) -> None:
+    """Check the privileges for SET, RESET, PRAGMA, INSTALL or LOAD. USE needs none."""
     parsed = statement.configuration
     if parsed.verb in ("INSTALL", "LOAD"):
         checker.object_checker.require(Privilege.LOAD_EXTENSIONS)
@@ -28,6 +29,10 @@ def setting(checker: Checker, statement: Statement) -> None:
 
 
 def _check_setting(checker: Checker, parsed: Configuration) -> None:
+    """Raise ProgrammingError unless the principal may change a setting or variable.
+
+    Known session settings need no privilege, known global ones need OPERATE, and all others need a superuser.
+    """
     name, is_global = parsed.name, parsed.scope == "GLOBAL"
     if parsed.scope == "VARIABLE":
         if name.startswith("duckraft"):
@@ -44,6 +49,7 @@ def _check_setting(checker: Checker, parsed: Configuration) -> None:
 
 
 def _pragma(checker: Checker, parsed: Configuration) -> None:
+    """Check the privileges for a PRAGMA, as a setting if it assigns, and otherwise as a function call."""
     name = parsed.name
     if parsed.assigns:
         _check_setting(checker, parsed)
@@ -60,6 +66,7 @@ def _pragma(checker: Checker, parsed: Configuration) -> None:
 
 
 def operate(checker: Checker, statement: Statement) -> None:
+    """Require the OPERATE privilege for CHECKPOINT and similar maintenance statements."""
     if statement.verb == "FORCE" and statement.maintenance is None:
         raise unanalyzable_error()  # FORCE INSTALL
     checker.object_checker.require(Privilege.OPERATE)
@@ -81,6 +88,7 @@ def _resharding(checker: Checker, request: Request) -> None:
 
 
 def admin(checker: Checker, statement: Statement) -> None:
+    """Require the privilege that an administrative command is registered with, or that resharding needs."""
     from ...admin import registry
 
     if statement.object_kind == "TASK":

@@ -95,6 +95,7 @@ def _uses(connection: duck.Connection, parts: TriggerParts) -> Uses:
 
 
 def _check_hides_nothing(context: Context, trigger: Trigger) -> None:
+    """Raise NotSupportedError if a temporary object of the session shadows one that the trigger uses."""
     if not context.has_own_state and not context.temporaries:
         return
     own = {*context.temporaries, *(name for (name,) in duck.rows(context.connections.gateway, _TEMPORARY))}

@@ -96,13 +96,13 @@ def uses_of_query(connection: duck.Connection, sql: str, before: int = 0) -> Use
 
 
 def uses_of_dml(connection: duck.Connection, sql: str) -> Uses:
-    """Return what an INSERT, UPDATE, DELETE or TRUNCATE uses."""
+    """Return the relations and functions that an INSERT, UPDATE, DELETE or TRUNCATE reads, writes and calls."""
     # DuckDB serializes DML only inside a query.
     return uses_of_query(connection, f"{_BEFORE_CHANGE}{sql}\n) SELECT 1", len(_BEFORE_CHANGE))
 
 
 def uses_of_expressions(connection: duck.Connection, sql: str) -> Uses:
-    """Return what a list of expressions uses."""
+    """Return the relations that a list of expressions reads, and the functions that it calls."""
     return uses_of_query(connection, f"SELECT\n{sql}\n")
 
 
@@ -140,11 +140,13 @@ def uses_of_merge(connection: duck.Connection, parts: DmlParts) -> Uses:
 
 
 def _assign(uses: Uses, table: Name, right: TablePrivilege, columns: Sequence[str] | None) -> None:
+    """Record in `uses` that a write gives values to these columns of a table, or to all if none are listed."""
     names: list[str | None] = [name.lower() for name in columns or ()]
     uses.assigned.update((table, right, name) for name in names or [None])
 
 
 def _parsed(connection: duck.Connection, sql: str, before: int) -> list[Any]:
+    """Return a list with DuckDB's syntax tree of a query. Raises ProgrammingError unless it is one valid query."""
     found = json.loads(duck.rows(connection, _SERIALIZE, [sql])[0][0])
     if found["error"]:
         message = str(found.get("error_message", ""))
@@ -210,6 +212,7 @@ def _walk(value: Any, tables: frozenset[str], uses: Uses) -> None:
 
 
 def _insert(value: dict[str, Any], uses: Uses) -> None:
+    """Add an INSERT's target to `uses`, also as updated or read if ON CONFLICT or RETURNING does so."""
     name = _name(value)
     uses.inserts.add(name)
     _assign(uses, name, TablePrivilege.INSERT, value.get("columns"))
@@ -229,6 +232,7 @@ def _insert(value: dict[str, Any], uses: Uses) -> None:
 
 
 def _change(value: dict[str, Any], kind: str, uses: Uses) -> None:
+    """Add the target of an UPDATE or DELETE to `uses`, also as read if the statement examines its rows."""
     name = _name(value["table"])
     (uses.updates if kind.startswith("UPDATE") else uses.deletes).add(name)
     changes = value.get("set_info") or {}
@@ -266,6 +270,7 @@ def _reads_existing_rows(part: Any, new: str = "") -> bool:
 
 
 def _call(value: dict[str, Any], uses: Uses, *, is_table: bool) -> None:
+    """Add a function call to `uses`, with its string literal arguments."""
     if not value.get("function_name"):
         raise unanalyzable_error()
     arguments = value.get("arguments") or value.get("children") or []
@@ -273,6 +278,7 @@ def _call(value: dict[str, Any], uses: Uses, *, is_table: bool) -> None:
 
 
 def _constant(argument: Any) -> str | None:
+    """Return the text of an argument that is a string literal, or None for any other."""
     expression = argument.get("expression", argument)
     literal = expression.get("literal") if expression.get("class") == "CONSTANT" else None
     if not isinstance(literal, dict) or literal.get("kind") != "STRING":
@@ -281,6 +287,7 @@ def _constant(argument: Any) -> str | None:
 
 
 def _name(value: dict[str, Any]) -> Name:
+    """Return the qualified name in a syntax node. Raises ProgrammingError if it is missing or has an empty part."""
     path = name_in(value)
     if not path or not all(path):
         raise unanalyzable_error()

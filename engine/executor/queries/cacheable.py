@@ -74,7 +74,7 @@ class _NotCacheableError(Exception):
 
 
 def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_foreign: bool) -> Reads:
-    """Return the dependencies of a statement. Raises errors.Error.
+    """Return the tables and parameters that a result depends on, or why it cannot be cached. Raises errors.Error.
 
     `has_foreign` means that other databases may be attached.
     """
@@ -97,6 +97,7 @@ def reads_of(connection: duck.Connection, catalog: Catalog, sql: str, *, has_for
 
 
 def _is_deterministic(function: str) -> bool:
+    """Return whether a function name is an operator or on the allowlist of stable functions."""
     return function in STABLE_FUNCTIONS or _OPERATOR.fullmatch(function) is not None
 
 
@@ -113,14 +114,17 @@ class _Walk:
         self._seen: set[tuple[str, str, str]] = set()
 
     def text(self, sql: str, schema: str) -> None:
-        """Walk a query whose unqualified names resolve in `schema` or in `main`."""
+        """Parse a query, check that it is cacheable, and collect its tables and parameters.
+
+        Its unqualified names resolve in `schema` or in `main`.
+        """
         tree = duck.syntax_tree(self._connection, sql)
         if tree["error"] or len(tree["statements"]) != 1:
             raise _NotCacheableError("it is not a plain query")
         self._part(tree["statements"][0], frozenset(), sql.encode(), schema)
 
     def definition(self, known: Definition) -> None:
-        """Walk the bodies of a view or macro."""
+        """Check that a view or macro is cacheable and collect its tables, unless it was visited before."""
         if known.key in self._seen:
             return
         self._seen.add(known.key)
@@ -134,6 +138,7 @@ class _Walk:
             )
 
     def _part(self, part: Any, ctes: frozenset[str], text: bytes, schema: str) -> None:
+        """Check a syntax subtree against the allowlist, and collect its tables and parameters."""
         if isinstance(part, list):
             for item in part:
                 self._part(item, ctes, text, schema)
@@ -159,6 +164,7 @@ class _Walk:
             self._part(inner, seen, text, schema)
 
     def _expression(self, part: dict[str, Any], schema: str) -> None:
+        """Reject an expression node that makes a result uncacheable, and record it if it is a parameter."""
         kind = part["class"]
         if kind not in _EXPRESSIONS:
             raise _NotCacheableError("it is not a plain query")
@@ -172,6 +178,7 @@ class _Walk:
             raise _NotCacheableError("it uses TIME WITH TIME ZONE")
 
     def _call(self, part: dict[str, Any], schema: str, *, is_source: bool) -> None:
+        """Walk the macros that a call may mean, and reject any other function not known to be deterministic."""
         *before, name = tuple(map(folded, name_in(part))) or ("",)
         kind = "MACRO TABLE" if is_source else "MACRO"
         # Include the macros of all schemas, because the qualifier may actually be the first argument.
@@ -185,6 +192,7 @@ class _Walk:
             raise _NotCacheableError(f"it calls {name}")
 
     def _relation(self, name: tuple[str, ...], schema: str) -> None:
+        """Record the tables that a name may mean, following views and generated columns. Reject an unknown name."""
         catalog = self._catalog
         keys = [(one, name[-1]) for one in _schemas(list(name[:-1]), schema)]
         views = [known for known in catalog.definitions if known.kind == "VIEW" and known.key[1:] in keys]

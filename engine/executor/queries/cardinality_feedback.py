@@ -38,11 +38,12 @@ def learn_from_run(context: Context, plan: Plan, result: Result) -> Result:
 
 
 def learn_from_costs(context: Context, plan: Plan, costs: Costs) -> None:
-    """Learn from what EXPLAIN ANALYZE has measured."""
+    """Correct a plan's cardinality estimate with the row count that EXPLAIN ANALYZE has measured."""
     if (estimate := plan.estimate) is not None:
         _learn(context, estimate, costs.rows if estimate.counted is Counted.RESULT else costs.groups)
 
 
 def _learn(context: Context, estimate: Estimate, rows: int | None) -> None:
+    """Record the actual row count for an estimate, and evict the plans based on it if they need replanning."""
     if rows is not None and context.gateway.statistics.estimates.learn(estimate, rows):
         context.plans.forget(estimate.question)

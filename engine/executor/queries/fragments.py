@@ -145,6 +145,7 @@ def _enter_snapshot(context: Context, sql: str) -> bool:
 
 
 def _last_scans(context: Context) -> Result:
+    """Return the scan counts of the last profiled fragment for EXPLAIN ANALYZE, and turn profiling off."""
     from .scan_counts import scans_answer  # Imported lazily: only EXPLAIN ANALYZE needs it.
 
     rows = [(text,) for text in scans_answer(context.connections.gateway)]
@@ -153,4 +154,5 @@ def _last_scans(context: Context) -> Result:
 
 
 def _created(count: int) -> Result:
+    """Return the result of a CREATE TABLE AS that stored `count` rows."""
     return Result((), f"SELECT {count}", rowcount=count)

@@ -48,6 +48,7 @@ def run_narrowed(
 
 
 def _may_help(context: Context, sql: str, shard: int | None) -> bool:
+    """Return whether a query appears to filter a table with a large key map, and can safely run twice."""
     gateway = context.gateway
     for found in _SCANNED.finditer(sql) if _WHERE.search(sql) else ():
         table = gateway.catalog.table(found[1] or found[2] or "main", found[3] or found[4] or "")
@@ -60,6 +61,7 @@ def _may_help(context: Context, sql: str, shard: int | None) -> bool:
 
 
 def _shards(table: Table, shard: int | None) -> tuple[int, ...]:
+    """Return the table's shards that a query reads: only `shard`, unless it is None or this is a reference table."""
     return table.homes if shard is None or table.is_reference else tuple({shard} & {*table.homes})
 
 

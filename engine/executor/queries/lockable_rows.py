@@ -255,6 +255,7 @@ class _Limits:
 
 
 def _limits(reader: Reader, parameters: Parameters, lock: RowLock) -> _Limits:
+    """Read LIMIT and OFFSET of a SKIP LOCKED query. Raises NotSupportedError unless they are plain numbers."""
     numbers: dict[str, int] = {}
     spans: list[tuple[int, int]] = []
     for word in ("LIMIT", "OFFSET"):
@@ -272,10 +273,12 @@ def _limits(reader: Reader, parameters: Parameters, lock: RowLock) -> _Limits:
 
 
 def _ends_clause(reader: Reader, index: int) -> bool:
+    """Return whether the statement ends at this lexeme, or a LIMIT or OFFSET begins there."""
     return index >= reader.end or reader.word(index) in ("LIMIT", "OFFSET")
 
 
 def _number(lexeme: Lexeme, parameters: Parameters, word: str, lock: RowLock) -> int:
+    """Return the count that a literal or parameter gives for LIMIT or OFFSET, or raise NotSupportedError."""
     value: object = None
     if lexeme.kind is Kind.NUMBER and lexeme.text.isdigit():
         value = int(lexeme.text)
@@ -305,6 +308,7 @@ def _composed(
 
 
 def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:
+    """Return a shard key's values in the canonical form by which rows are locked."""
     types = types_of(table.strategy.key)
     return tuple(
         [None if value is None else one.canonical(value) for one, value in zip(types, key, strict=True)]
@@ -312,6 +316,7 @@ def _canonical(table: Table, key: tuple[Any, ...]) -> tuple[Any, ...]:
 
 
 def _refused(what: str, lock: RowLock) -> NotSupportedError:
+    """Return the error which says that FOR UPDATE or FOR SHARE is not supported with a construct."""
     return NotSupportedError(
         f"FOR {'SHARE' if lock.shared else 'UPDATE'} is not supported with {what}",
         hint="Lock the rows with a simple query on the tables first, then run this query.",

@@ -95,6 +95,7 @@ def run_within_memory(
 
 
 def _reads_moved_rows(context: Context, sql: str) -> bool:
+    """Return whether the SQL is a coordinator's fragment that reads the temporary rows of an exchange."""
     return Hint.PLANNED in context.request.hints and 'temp."move_' in sql
 
 
@@ -163,6 +164,7 @@ def _sharded_tables(gateway: Gateway, sql: str) -> list[Table]:
 
 
 def _bytes_in(gateway: Gateway, tables: Sequence[Table]) -> int:
+    """Return the estimated total size of these tables over all their shards, in bytes."""
     return sum(
         _bytes_of(gateway, table, shard) for table in tables for shard in range(table.strategy.shard_count)
     )

@@ -84,7 +84,10 @@ class SessionEnvironment:
         return text
 
     def table(self, name: Sequence[str], *, has_rowid: bool) -> BoundTable | None:
-        """Implement `Environment.table`."""
+        """Resolve a name in a bound plan to its `BoundTable`, or return None if it is not a duckraft table.
+
+        Raises UnsupportedError if the planner cannot distribute this use of the table.
+        """
         database, key = name[0], (name[-2].lower(), name[-1].lower())
         shard = shard_of_database(database)
         if database != stub_tables.DATABASE and shard is None:
@@ -104,15 +107,15 @@ class SessionEnvironment:
         return BoundTable(planned, local.strategy.shard_count - 1, {})
 
     def name_at_coordinator(self, table: Table) -> str:
-        """Implement `Environment.name_at_coordinator`."""
+        """Return the SQL name of the view through which the coordinator reads all of a table's rows."""
         return view_name(table)
 
     def functions(self) -> Mapping[str, Function]:
-        """Implement `Environment.functions`."""
+        """Return the properties of the functions that the session can call, by name."""
         return self._context.binder.functions()
 
     def types(self, query: str, *, is_constant: bool = True) -> Sequence[str]:
-        """Implement `Environment.types`."""
+        """Ask DuckDB for a query's column types, and cache them for all sessions if `is_constant`."""
         known = self._context.gateway.shared(_known_types)
         if (types := known.get(query)) is None:
             with self._asking() as connection:
@@ -122,7 +125,7 @@ class SessionEnvironment:
         return types
 
     def literal(self, call: str) -> tuple[str, str]:
-        """Implement `Environment.literal`."""
+        """Evaluate a call such as `now()` once per statement, and return its value as an SQL literal and its type."""
         key = call.removesuffix("()").rpartition(".")[2].strip('"') if call.endswith("()") else call
         if key not in self._literals:
             with self._asking() as connection:
@@ -130,7 +133,7 @@ class SessionEnvironment:
         return self._literals[key]
 
     def values(self, constants: Sequence[str]) -> Sequence[Any] | None:
-        """Implement `Environment.values`."""
+        """Evaluate constant expressions in DuckDB and return their values, or None if that fails."""
         try:
             with self._asking() as connection:
                 return duck.rows(connection, f"SELECT {', '.join(constants)}")[0]
@@ -182,5 +185,6 @@ def has_stable_binding(context: Context, sql: str) -> bool:
 
 
 def _literal(connection: duck.Connection, call: str) -> tuple[str, str]:
+    """Evaluate a call in DuckDB, and return its value as a quoted string or NULL, and its type."""
     ((text, sql_type),) = duck.rows(connection, f"SELECT CAST({call} AS VARCHAR), system.main.typeof({call})")
     return "NULL" if text is None else quote_string(text), sql_type

@@ -54,6 +54,7 @@ def last_scans(connection: duck.Connection) -> Scans | None:
 
 
 def _last_operators(connection: duck.Connection) -> list[dict[str, Any]]:
+    """Return the operator tree of the connection's last statement, or [] if it was not profiled."""
     return json.loads(duck.guarded(connection.get_profiling_information)).get("operator") or []
 
 
@@ -94,6 +95,7 @@ class _Operator:
 
     @classmethod
     def of(cls, node: dict[str, Any]) -> _Operator:
+        """Build an operator and its subtree from a node of DuckDB's JSON profile, summing up their costs."""
         children = tuple(cls.of(child) for child in node.get("children", ()))
         rows, size, work_ms = (
             node["intermediate_rows"],

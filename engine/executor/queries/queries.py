@@ -169,6 +169,7 @@ def _tables_read(context: Context, plan: Plan, sql: str) -> list[tuple[Table, in
 
 
 def _reads_beyond_routes(context: Context, plan: Plan, sql: str) -> bool:
+    """Return whether a query may read tables that its plan does not list, as through views or macros."""
     is_over_views = plan.tier is Tier.GATHER and not plan.routes
     may_call = plan.tier is not Tier.ROUTE and (context.has_own_state or context.gateway.calls_macro(sql))
     return is_over_views or plan.reads_more or may_call
@@ -302,6 +303,7 @@ def _run_by_unique_key(context: Context, sql: str, parameters: Parameters) -> Re
 
 
 def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters: Parameters) -> Result:
+    """Start a query of a cached shape on one shard, narrowed by a key map if possible, and record its route."""
     execution = context.execution
     execution.tier, execution.shards, execution.was_known = Tier.ROUTE, (shard,), True
     start = partial(_start_on, context, shard, filters, parameters)
@@ -310,6 +312,7 @@ def _run_on(context: Context, shard: int, filters: Filters, sql: str, parameters
 
 
 def _start_on(context: Context, shard: int, filters: Filters, parameters: Parameters, sql: str) -> Result:
+    """Start SQL on the session's connection to one shard, and return its streaming result."""
     snapshots = context.connections.snapshots
     connection = snapshots.on_shard(shard, filters if snapshots.may_overlay else None)
     parsed = None if parameters is None else context.parsed.statement(connection, sql)
@@ -346,6 +349,7 @@ def route_or_plan(context: Context, sql: str, parameters: Parameters) -> Plan:
 
 
 def _known_route(context: Context, sql: str, parameters: Parameters) -> tuple[int, Filters] | None:
+    """Return the shard and row filters that the plan cache has for a query's shape, or None."""
     catalog = context.gateway.catalog
     if not catalog.tables or not context.plans_are_shared:
         return None
@@ -427,7 +431,7 @@ def _planned(
 def shared_plan(
     context: Context, plan: Plan, sql: str, parameters: Parameters
 ) -> tuple[Plan, ReplicaScan | None, str | None]:
-    """Decide which nodes read the shards of this statement's plan. The result is that of `choose_readers`."""
+    """Return the plan to run, the assignment of its shards to nodes (None if this one reads alone), and why."""
 
     def split() -> Plan:
         return _planned(context, sql, parameters, prune=False, on_replicas=True).plan
@@ -444,6 +448,7 @@ def stream(context: Context, connection: duck.Connection, sql: str, parameters: 
 
 
 def _run(context: Context, plan: Plan, sql: str, parameters: Parameters) -> Result:
+    """Start a query by its plan: on one shard, attached or streamed. If that fails, try the original SQL."""
     if plan.tier is Tier.LOCAL and not _tables_read(context, plan, sql):
         return stream(context, context.connections.gateway, sql, parameters)
     snapshots = context.connections.snapshots
@@ -547,7 +552,7 @@ def _opening(
     parsed: duck.Statement | None = None,
     plan: Plan | None = None,
 ) -> QueryStart:
-    """Prepare a query that the session is about to run. `plan` provides the column names."""
+    """Return a `QueryStart` that has not run yet, in the session's result format. `plan` names the columns."""
     names = None if plan is None else plan.names
     return QueryStart(connection, sql, parameters, parsed, context.wants_arrow, names)
 
@@ -563,6 +568,7 @@ def _run_original(context: Context, sql: str, parameters: Parameters, error: Err
 
 
 def _run_over_views(context: Context, sql: str, parameters: Parameters, filters: Filters = None) -> Result:
+    """Start SQL without a plan, over the gateway's views and on a consistent snapshot of all shards."""
     connection, snapshots = context.connections.gateway, context.connections.snapshots
     numbers = list(context.gateway.transactions.stores)
     opening = _opening(context, connection, sql, parameters)

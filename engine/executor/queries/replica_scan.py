@@ -163,6 +163,7 @@ class ReplicaScan:
         yield from here()
 
     def _last_scans(self, reader: Reader, shard: int) -> list[str]:
+        """Fetch from another node the scan counts of its last query on a shard, as JSON texts."""
         with closing(
             self.reads.read(reader.number, self._mark, shard, encode([Operation(LastScans.sql)]))
         ) as rows:

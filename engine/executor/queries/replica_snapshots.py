@@ -66,7 +66,7 @@ class Request:
 
     @classmethod
     def decode(cls, data: bytes) -> Request:
-        """Deserialize the output of `encode`."""
+        """Parse a request from the JSON payload of a marker in the Raft log."""
         shards, other_shards = json.loads(data)
         return cls({int(node): numbers for node, numbers in shards.items()}, other_shards)
 
@@ -128,7 +128,10 @@ class MarkedSnapshots:
     # On every node, by the thread that applies the log
 
     def reached(self, mark: str, request: bytes) -> None:
-        """Handle a marker. All earlier log entries have been applied on this node, and no later ones."""
+        """Take the snapshots that a marker asks of this node, or run the coordinator's waiting callback.
+
+        All earlier log entries have been applied on this node, and no later ones.
+        """
         turn = self._turns.get(mark)
         if turn is not None:
             turn.come()
@@ -142,6 +145,7 @@ class MarkedSnapshots:
             self._take(mark, numbers, wanted.other_shards)
 
     def _take(self, mark: str, numbers: Collection[int], other_shards: Collection[int]) -> None:
+        """Open a snapshot connection for each of these shards, or record the error, and wake the marker's waiters."""
         found = self._snapshots(mark)
         try:
             if len(self._marks) > MAX_MARKERS:
@@ -308,6 +312,7 @@ class _Part:
             self._thread.join(_STEP_S)
 
     def _run(self) -> None:
+        """Apply the settings, run the query on its shard, and queue its batches. An error is kept for `batches`."""
         try:
             asked = self._asked
             if asked.sql == LastScans.sql:

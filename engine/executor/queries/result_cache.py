@@ -202,6 +202,7 @@ def _schema_version(gateway: Gateway) -> Hashable | None:
 
 
 def _reads(context: Context, sql: str, definitions: Hashable) -> Reads:
+    """Return what a query's result depends on, analyzing each shape once per catalog version."""
     gateway = context.gateway
     known, catalog, has_foreign = (
         gateway.shared(_AnalysisCache).reads,

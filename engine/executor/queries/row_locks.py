@@ -86,6 +86,7 @@ class _RowLocker:
         return columns[:visible], [row[:visible] for row in rows]
 
     def _read(self, count: int | None) -> tuple[Sequence[Column], list[Row]]:
+        """Run the query without locking, and return its columns and up to `count` rows, with their hidden keys."""
         text = self.query.text.sql if count is None else f"{self.query.text.sql} LIMIT {count}"
         with numbered_from(self.sql), in_statement(self.query.text):
             parameters = parameters_in(text, self.parameters)
@@ -111,6 +112,7 @@ class _RowLocker:
         return rows
 
     def _places(self, row: Row) -> Iterator[_Place]:
+        """Yield the (target, shard, key) locks that a result row needs. A key of None means the whole shard."""
         keys = row[len(row) - self.query.hidden :]
         for target in self.query.targets:
             for shard, key in target.places(keys):
@@ -126,6 +128,7 @@ class _RowLocker:
         return True
 
     def _batches(self, places: Collection[_Place]) -> Iterator[tuple[Participant, LockedRows, RowLock]]:
+        """Group locks into requests for each table's participant: one for whole shards, and one for keys."""
         for target in self.query.targets:
             participant = participant_of(self.context.gateway, self.context.connections, target.table)
             own = [(shard, key) for one, shard, key in places if one is target]

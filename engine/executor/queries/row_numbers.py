@@ -12,9 +12,10 @@ from ..context import Context
 
 
 def with_rowids(context: Context, sql: str) -> str:
-    """Return a statement's SQL for the gateway connection, or `sql` itself if it references no table's rowid.
+    """Rewrite a statement so that `rowid` works across shards, or return `sql` itself if it references none.
 
-    If the transaction has written, call this inside `own_rows.own_writes_overlay`. Raises errors.Error.
+    The result is for the gateway connection. If the transaction has written, call this inside
+    `own_rows.own_writes_overlay`. Raises errors.Error.
     """
     catalog = context.gateway.placed
     if "rowid" not in sql.lower() or not catalog.tables:
@@ -42,7 +43,7 @@ def _expanded(context: Context, sql: str) -> str:
 
 
 def created_with_rowids(context: Context, sql: str) -> str:
-    """Apply `with_rowids` to the query of a CREATE TABLE, which duckraft's own clauses may precede."""
+    """Rewrite the query of a CREATE TABLE AS so that `rowid` works across shards, keeping the other clauses."""
     query = parse_create_table(sql).query if "rowid" in sql.lower() else None
     if query is None:
         return sql

@@ -58,11 +58,11 @@ class Samples:
         return tuple(self.rows(table).bit_length() for table in self._tables)
 
     def rows(self, table: Table) -> int:
-        """Implement `Statistics.rows`."""
+        """Return the estimated number of rows in all shards of a table."""
         return sum(self.shard_rows(table, shard) for shard in range(table.strategy.shard_count))
 
     def selectivity(self, table: Table, condition: str) -> float | None:
-        """Implement `Statistics.selectivity`."""
+        """Estimate the fraction of a table's rows that pass a condition, or return None if there is no sample."""
         counts = self._counts(table, f"count(*) FILTER (WHERE {condition})", _SELECTIVITY_ROWS)
         if counts is None:
             return None
@@ -71,7 +71,7 @@ class Samples:
         return kept / max(1, self.rows(table))
 
     def distinct(self, table: Table, expressions: Sequence[str], condition: str) -> float | None:
-        """Implement `Statistics.distinct`."""
+        """Estimate the distinct values of expressions in the rows that pass a condition, or None without a sample."""
         measure = f"approx_count_distinct(system.main.hash({', '.join(expressions)}))"
         counts = self._counts(table, measure + (condition and f" FILTER (WHERE {condition})"), _DISTINCT_ROWS)
         if counts is None:
@@ -86,7 +86,7 @@ class Samples:
         return sum(each) if has_key or any(found * 2 > seen for seen, found in counts) else max(each)
 
     def source_rows(self, relation: str) -> int | None:
-        """Implement `Statistics.source_rows`."""
+        """Return DuckDB's row estimate for a relation such as a table function, or None if it has none."""
         return self._context.binder.estimated_rows(f"FROM {relation}")
 
     def _counts(self, table: Table, measure: str, most_rows: int) -> list[Counts] | None:
@@ -117,11 +117,12 @@ class Samples:
         return counts
 
     def _ask(self, table: Table, question: SampleQuery) -> list[Counts] | None:
-        """Run a sampling query on each shard of a table."""
+        """Run a sampling query on each shard of a table, and return their counts, or None if one fails."""
         return self._ask_gateway(
             question(shard, shard_table(table, shard)) for shard in range(table.strategy.shard_count)
         )
 
     def _ask_gateway(self, queries: Iterable[str]) -> list[Counts] | None:
+        """Run sampling queries in the local DuckDB, and return the counts of each, or None if one fails."""
         rows = list(map(self._context.binder.counts, queries))
         return None if None in rows else [(row[0], row[1]) for row in rows if row]

@@ -43,7 +43,7 @@ class FragmentRun:
                     duck.clean_up(connection, "RESET enable_profiling")
 
     def receive(self, answer: Iterable[str]) -> None:
-        """Record what `scans_answer` has returned on another node."""
+        """Store this run's scan counts by table, from the JSON that another node has reported."""
         for text in answer:
             self.scans = {(schema, name): TableScan(*counts) for schema, name, *counts in json.loads(text)}
 
@@ -67,7 +67,7 @@ def counted_run() -> FragmentRun | None:
 
 
 def scans_of(runs: Sequence[FragmentRun]) -> Scans:
-    """Return the totals by table, which are empty unless every run has reported."""
+    """Return the scanned and matched rows summed by table, or {} unless every run has reported."""
     reported = [run.scans for run in runs if run.scans is not None]
     return (
         total_scans(one for scans in reported for one in scans.items()) if len(reported) == len(runs) else {}
@@ -75,6 +75,6 @@ def scans_of(runs: Sequence[FragmentRun]) -> Scans:
 
 
 def scans_answer(connection: duck.Connection) -> list[str]:
-    """Return the values with which a node answers `LastScans`: one, or none if the connection has no profile."""
+    """Return a list with the last statement's scan counts as JSON, or [] if it was not profiled."""
     scans = last_scans(connection)
     return [] if scans is None else [json.dumps([(*key, *astuple(scan)) for key, scan in scans.items()])]

@@ -20,7 +20,10 @@ _WASTEFUL_ROWS = 2 * duck.ROW_GROUP_ROWS
 
 
 def scan_values(catalog: Catalog, plan: Plan, sql: str, scans: Scans) -> list[Values]:
-    """Return the `scans` of the JSON format. They reveal no table that the plan does not name."""
+    """Return the scanned and matched rows and a tuning hint for each large scan, for EXPLAIN ANALYZE.
+
+    They reveal no table that the plan does not name.
+    """
     return [
         {
             "table": table.name,
@@ -34,7 +37,7 @@ def scan_values(catalog: Catalog, plan: Plan, sql: str, scans: Scans) -> list[Va
 
 
 def add_scans(scans: list[Values], lines: list[str], values: Values) -> None:
-    """Append `scan_values` to the lines and values of a query's plan."""
+    """Append each table's scan counts and hint to the text and JSON output of EXPLAIN ANALYZE."""
     for scan in scans:
         lines.append(
             "  scan of {table}: {rows_scanned:,} rows scanned, {rows_matched:,} matched".format_map(scan)
@@ -46,6 +49,7 @@ def add_scans(scans: list[Values], lines: list[str], values: Values) -> None:
 
 
 def _hint(catalog: Catalog, sql: str, table: Table, scan: TableScan) -> str | None:
+    """Suggest a sort key or OPTIMIZE TABLE if a scan read far more rows than it matched, or else return None."""
     if scan.scanned <= _WASTEFUL_ROWS * scan.count or scan.matched > _WASTEFUL_SHARE * scan.scanned:
         return None
     key = suggested_key(Counter(one for one in filters_in(sql, catalog) if one.table == table.key))

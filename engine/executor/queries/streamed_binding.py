@@ -309,7 +309,10 @@ class Streams:
                 self._keep(name, source, *self._relation(source), number)
 
     def _keep(self, name: str, fragment: Fragment, relation: str, stream: object, more: str = "") -> str:
-        """Store the rows of a fragment's `_relation` in a table, and return its name. `more` follows `SELECT *`."""
+        """Store a fragment's rows in a table of a new in-memory database, and return the table's name.
+
+        `more` follows `SELECT *`.
+        """
         database = f"duckraft_kept_{uuid.uuid4().hex}"
         table = f"{database}.main.{quote_identifier(name)}"
         self._tables[name] = table
@@ -335,12 +338,13 @@ class Streams:
         return f"(SELECT * EXCLUDE ({_DESTINATION}) FROM {table} WHERE {_DESTINATION} = {shard})"
 
     def _sql(self, fragment: Fragment, shard: int) -> str:
+        """Return the SQL that runs a fragment on one of its shards, locally or on a remote reader."""
         if self._spread is not None:
             return self._spread.text(fragment, shard)
         return attached_text(fragment, shard, self._moved)
 
     def _scan(self, fragment: Fragment, select: str, schema: pa.Schema) -> pa.RecordBatchReader:
-        """Start reading a fragment on all its shards."""
+        """Start threads that run a fragment on all its shards, and return one Arrow reader of their batches."""
         import pyarrow as pa
 
         lanes: list[Sequence[int]] = [fragment.shards]
@@ -461,6 +465,7 @@ class StreamedRows:
         return self._fetched(self.connection.fetchall)
 
     def _fetched(self, fetch: Callable[[], list[Row]]) -> list[Row]:
+        """Return the rows of `fetch`. On failure, close the streams and raise a shard's error in preference."""
         try:
             return duck.guarded(fetch)
         except Exception as error:
@@ -478,9 +483,9 @@ def start(
     spread: RemoteReaders | None = None,
     forms: FragmentSchemas | None = None,
 ) -> Result:
-    """Start a plan over streams. Raises errors.Error, and so does reading the result.
+    """Start a plan whose fragments stream from their shards as Arrow, and return the merged result.
 
-    `Streams` describes `stays`, `numbers`, `spread` and `forms`.
+    Raises errors.Error, and so does reading the result. `Streams` describes `stays`, `numbers`, `spread` and `forms`.
     """
     connection = connections.gateway
     if plan.is_bound:
@@ -529,6 +534,7 @@ def _has_ctes(plan: Plan) -> bool:
 
 
 def _next(waiting: queue.SimpleQueue[int]) -> int | None:
+    """Take the next shard from the queue without blocking, or return None if it is empty."""
     try:
         return waiting.get_nowait()
     except queue.Empty:

@@ -131,6 +131,7 @@ class GroupSessions:
                 return remote.connection
 
     def _connected(self, group: str) -> RemoteSession:
+        """Return the remote session in a group, connecting if necessary. Raise if its transaction was lost."""
         if (remote := self._sessions.get(group)) is not None:
             if group in self._adopted and group not in self._begun:
                 self._adopted.remove(group)
@@ -152,7 +153,7 @@ class GroupSessions:
         return remote
 
     def _opened(self, group: str) -> Task[PrimarySession]:
-        """Run `open` as a task, which needs no worker thread if nothing has to be sent."""
+        """Return a group's configured remote session, as a task that blocks only if something has to be sent."""
         remote = self._sessions.get(group)
         if (
             remote is None
@@ -168,6 +169,7 @@ class GroupSessions:
         return remote.connection
 
     def _configure(self, group: str, remote: RemoteSession) -> None:
+        """Send a group's remote session the settings and the schema fence that it does not have yet."""
         remote.configure(self._settings(), self._setting_sql)
         self._note_use(group)
         if setting := self._new_fence(group, remote):
@@ -177,12 +179,14 @@ class GroupSessions:
                 self._fenced_in_transaction.add(group)
 
     def _note_use(self, group: str) -> None:
+        """Record the use of a group's primary, check that no planned table has moved, and forward cancellations."""
         if self._node is None:
             self.used_last[group] = None
         self.planned.check_if_moved()
         self._context.connections.on_interrupt.add(self.stop)
 
     def _settings(self) -> dict[str, Setting]:
+        """Return the settings that the remote sessions must have: this session's, plus `own_settings`."""
         wanted = settings(self._context) | self.own_settings
         wanted.pop(_READ_ONLY, None)
         return wanted
@@ -195,6 +199,7 @@ class GroupSessions:
         return None if remote.settings.get(self._fence) == setting else setting
 
     def _setting_sql(self, name: str, setting: Setting) -> str:
+        """Return the SQL that reproduces a setting in a group. Several threads may call this at once."""
         with self._using_gateway:
             return statement(self._context, name, setting)
 
@@ -208,7 +213,7 @@ class GroupSessions:
         return f"'{first}-{catalog.resharding.layout}'"
 
     def open_group(self, group: str) -> GroupSession:
-        """Return the session of `open` for a group other than HOME."""
+        """Return the connected and configured remote session in a replication group other than HOME."""
         return cast("GroupSession", self.open(group))
 
     def exchange_session(self, group: str) -> GroupSession:
@@ -296,7 +301,7 @@ class GroupSessions:
         is_harmless: bool = False,
         hints: Hint = Hint.NONE,
     ) -> Result:
-        """Run an SQL statement with `submit`, and block until its result is available."""
+        """Run SQL on a group's primary, retrying after a failover, and block until its result is available."""
         return complete(
             self.submit(group, Execute(sql, parameters, hints), arrow=arrow, is_harmless=is_harmless)
         )
@@ -343,7 +348,7 @@ class GroupSessions:
                 )
 
     def begin_load(self, group: str, request: Execute) -> None:
-        """Call `GroupSession.begin_load` on the group's primary, with retries."""
+        """Start a streaming bulk INSERT on a group's primary, retrying if the schema fence rejects it."""
         retry = Retry(_TIMEOUT_S)
         while True:
             session = self.open_group(group)
@@ -353,7 +358,10 @@ class GroupSessions:
                 self._before_retry(group, error, retry, is_harmless=False, reads_rows=True)
 
     def end_load(self, group: str) -> int:
-        """Call `GroupSession.end_load`. This bypasses `open`, whose statements would abort the load."""
+        """Finish a group's streaming bulk INSERT, and return its row count.
+
+        This bypasses `open`, whose statements would abort the load.
+        """
         session = cast("GroupSession", self._sessions[group].connection)
         try:
             return session.end_load()
@@ -448,13 +456,16 @@ class GroupSessions:
             remote.drop_temporary_tables()
 
     def snapshot(self, group: str, pause_ms: int) -> Task[Sequence[str]]:
-        """Send a `Snapshot`, whose transaction takes the place of an open one. Raises errors.Error."""
+        """Begin a transaction on a new snapshot in a group, and return the names of its prepared transactions.
+
+        An open transaction is rolled back first. Commits there pause for at most `pause_ms`. Raises errors.Error.
+        """
         yield from self.abort(group)
         rows = yield from self._begin_by(group, Snapshot(pause_ms, self._snapshot_hints))
         return [str(row[0]) for row in rows]
 
     def value(self, group: str, request: Request, *, is_harmless: bool = False) -> Task[Any]:
-        """Return the only value in the result of a request. Raises errors.Error."""
+        """Run a request in a group, and return the only value of its result. Raises errors.Error."""
         return (yield from self.submit(group, request, is_harmless=is_harmless)).fetchall()[0][0]
 
     def stop(self) -> None:

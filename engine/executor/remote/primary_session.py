@@ -250,6 +250,7 @@ class PrimaryConnection:
     def _with_translated_errors(
         self, run: Callable[[], T], *, is_harmless: bool = False, unknown: str = "40003"
     ) -> T:
+        """Return the result of `run`, turning a lost primary into a retryable or unknown-outcome error."""
         try:
             return run()
         except Error as error:
@@ -333,6 +334,7 @@ class _Rows:
         return ArrowRows(self._result.fetch_record_batch().schema, translated, waits=True)
 
     def _with_translated_errors(self, read: Callable[[], T]) -> T:
+        """Return the result of `read`, turning a lost primary into the error that the client should see."""
         try:
             return read()
         except Error as error:
@@ -340,6 +342,7 @@ class _Rows:
 
 
 def _locks_lost() -> OperationalError:
+    """Return the error (57P02) for session-level locks that were lost in a failover."""
     return OperationalError(
         "this session's locks were lost with the primary that held them",
         sqlstate="57P02",

@@ -38,10 +38,11 @@ class ReadConsistency:
         self._wait(cluster, timeout_s, only_definitions=False)
 
     def wait_for_schema(self, cluster: Cluster) -> None:
-        """Wait like `wait`, but only for the schema, for a statement that reads no table rows."""
+        """Wait until this node has the DDL that the consistency level requires, for a statement that reads no rows."""
         self._wait(cluster, ATTEMPT_WAIT_S, only_definitions=True)
 
     def _wait(self, cluster: Cluster, timeout_s: float, *, only_definitions: bool) -> None:
+        """Wait until this node has applied what the level and the session's earlier reads and writes require."""
         level = self.consistency
         if level is Consistency.WEAK:
             return

@@ -37,7 +37,7 @@ def settings(context: Context) -> dict[str, Setting]:
 
 
 def settings_with_role(context: Context) -> dict[str, Setting]:
-    """Return `settings` plus the security settings, for a node that checks privileges and policies itself."""
+    """Return the session's settings with its role and policy variables, for a node that checks privileges itself."""
     security, found = context.security, settings(context)
     for name in security.variables.keys() - security.values.keys():
         found.pop(_VARIABLE_PREFIX + name, None)  # The remote node has the locked settings in its catalog.

@@ -26,7 +26,10 @@ _UNKNOWN: Setting = ("", None)
 
 @dataclass(eq=False, slots=True)
 class RemoteSession:
-    """One thread uses a remote session, but any thread may cancel or close it."""
+    """A `RemoteSession` pairs a connection to another node with its settings and temporary tables there.
+
+    One thread uses it, but any thread may cancel or close it.
+    """
 
     connection: PrimarySession
     settings: dict[str, Setting] = field(default_factory=dict)

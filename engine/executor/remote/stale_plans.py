@@ -73,7 +73,10 @@ class PlannedTables:
         self._changed_by = self._context.execution
 
     def check_if_moved(self) -> None:
-        """Run `check` if a layout has switched, since another session may already have confirmed the new version."""
+        """Raise OutdatedPlanError if resharding has switched a layout and a planned table is now outdated.
+
+        The group may not notice, since another session may already have confirmed the new version.
+        """
         if self._context.gateway.catalog.resharding.layout != self._layout:
             self.check()
 

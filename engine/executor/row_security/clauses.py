@@ -43,7 +43,7 @@ class Clauses:
 
 
 def clauses_of(reader: Reader, start: int, end: int) -> Clauses:
-    """Return the clauses of the name between these offsets."""
+    """Return the alias and the WHERE clause of the table whose name is between these offsets."""
     lexemes = reader.lexemes
     first = next(at for at, one in enumerate(lexemes) if one.start == start)
     at = next((at for at in range(first, reader.end) if lexemes[at].start >= end), reader.end)

@@ -116,11 +116,13 @@ class SessionParameters:
         return known[0]
 
     def _name(self, source: SessionValue | _Computed) -> str:
+        """Return the parameter name for a session value or an expression of such values, assigning one if it is new."""
         name = self._names.setdefault(source, f"{PREFIX}{next(self._numbers)}")
         self._sources[name] = source
         return name
 
     def _equality(self, sql: str, policy: str) -> Condition | None:
+        """Rewrite `column = f(session values)` to compare with one parameter, or return None for any other form."""
         reader = Reader(sql)
         signs = [
             one
@@ -138,7 +140,8 @@ class SessionParameters:
         return None
 
     def _computed(self, sql: str) -> _Computed | None:
-        """Recognize an expression of session values alone, whose result Python can represent without loss."""
+        """Return a `_Computed` if the SQL uses only session values and Python can represent its result, or else None.
+        """
         reader = Reader(sql)
         for at, one in enumerate(reader.lexemes):
             is_type = one.upper in _TYPE_WORDS and (
@@ -157,6 +160,7 @@ class SessionParameters:
         return _Computed(sql, inputs) if is_plain else None
 
     def _evaluate(self, sql: str, inputs: dict[str, Value]) -> Value:
+        """Evaluate an expression in DuckDB, with the values of `inputs` in place of its parameters."""
         query = f"SELECT {with_parameters_replaced(sql, lambda name: literal(inputs[name]))}"
         with self._gateway.internal_connection(about_rows=False) as connection:
             value: Value = duck.rows(connection, query)[0][0]
@@ -164,6 +168,7 @@ class SessionParameters:
 
 
 def _read(source: SessionValue, value: str | None) -> str | None:
+    """Return a setting's value as a policy sees it. Raises ProgrammingError if it is required but not set."""
     if value is None and source.is_required:
         raise ProgrammingError(
             f'unrecognized configuration parameter "{source.name}"',

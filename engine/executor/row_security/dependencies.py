@@ -45,6 +45,7 @@ def check_ddl(context: Context, statement: Statement) -> None:
 
 
 def _key(context: Context, name: tuple[str, ...]) -> _Key:
+    """Resolve a name to its lowercase (schema, name) pair."""
     schema, last = context.gateway.schema_and_name(name)
     return schema.lower(), last.lower()
 
@@ -52,6 +53,7 @@ def _key(context: Context, name: tuple[str, ...]) -> _Key:
 def _breaks(
     context: Context, statement: Statement, changed: set[_Key], table: Object, condition: str
 ) -> bool:
+    """Return whether DDL on the `changed` objects would break a policy's condition or change its meaning."""
     is_own, words = table[1:] in changed, identifiers(condition)
     is_used = any(
         _key(context, one.name[-2:]) in changed for one in references_in(f"SELECT {condition}").names

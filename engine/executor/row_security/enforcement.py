@@ -111,6 +111,7 @@ def with_own_names(context: Context, result: Result, statement: Statement, param
 def _rewrite(
     context: Context, inspector: Inspector, statement: Statement, trusts_parameters: bool
 ) -> _Rewrite | None:
+    """Build the cacheable rewrite of a statement for the role's policies, or return None if none applies."""
     statement, gateway = statement.numbered, context.gateway
     if _reads_no_rows(statement) or not (trace := inspector.trace(statement)).protected:
         return None
@@ -134,6 +135,7 @@ def _rewrite(
 
 
 def _reads_no_rows(statement: Statement) -> bool:
+    """Return whether a statement reads no table rows, like CREATE VIEW or DESCRIBE, and so needs no policies."""
     if statement.kind is StatementKind.CREATE_DEFINITION:
         return statement.object_kind != "TYPE"
     if statement.kind is StatementKind.QUERY and statement.verb in ("DESCRIBE", "DESC", "SHOW"):
@@ -142,6 +144,10 @@ def _reads_no_rows(statement: Statement) -> bool:
 
 
 def _bind(context: Context, rewrite: _Rewrite, original: Statement, parameters: Parameters) -> Secured:
+    """Fill the session's values into a cached rewrite, dropping its guards if the listed rows already pass.
+
+    Raises ProgrammingError (42501) if `row_security` is off.
+    """
     session, setting = context.gateway.shared(SessionParameters), context.security.get
     if setting(ROW_SECURITY) == "off":
         raise ProgrammingError(

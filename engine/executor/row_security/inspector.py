@@ -39,17 +39,18 @@ _LONGEST_KEY = 20_000
 
 
 class _Answers(BoundedCache[Hashable, Any]):
+    """This cache holds the results of `Inspector.cached`, by function, key, role and catalog version."""
     def __init__(self, _gateway: Gateway) -> None:
         super().__init__(_CACHED_ANSWERS)
 
 
 def table_sql(table: Object) -> str:
-    """Return the name of a table, which no CTE can hide."""
+    """Return the quoted, schema-qualified name of a table, which no CTE can hide."""
     return f"{quote_identifier(table[1])}.{quote_identifier(table[2])}"
 
 
 def without_session_values(condition: str) -> str:
-    """Return a stored condition as DuckDB can bind it."""
+    """Replace the session values in a policy's condition by NULL, so that DuckDB can bind it."""
     return with_session_values(condition, lambda *_: "CAST(NULL AS VARCHAR)")
 
 
@@ -62,7 +63,7 @@ def qualified_in(gateway: Gateway, sql: str, schema: str = "main") -> str:
 
 
 class Inspector:
-    """An `Inspector` serves one statement of a session whose current role is `role`."""
+    """An `Inspector` resolves names and checks privileges for the rewrite of one statement that runs as `role`."""
 
     def __init__(self, context: Context, role: str) -> None:
         self._context = context
@@ -75,7 +76,7 @@ class Inspector:
         self._ctes: set[str] = set()
 
     def cached(self, key: Hashable, compute: Callable[..., _T], *arguments: Any) -> _T:
-        """Return the result of a function, which must depend on nothing but the key, the role and the catalog."""
+        """Return `compute(*arguments)`, cached by the key, role and catalog version. It must depend on nothing else."""
         if isinstance(key, str) and len(key) > _LONGEST_KEY:
             return compute(*arguments)
         full_key = compute.__name__, key, self.role, self._catalog.version
@@ -97,6 +98,7 @@ class Inspector:
         return trace
 
     def _trace(self, statement: Statement) -> Trace:
+        """Check the role's privileges for a statement, and return what it uses, bypassing the cache."""
         principal, trace = (
             RolePrincipal(self.access, self.role, self._gateway.access.allow_files),
             Trace(self.role),
@@ -113,6 +115,7 @@ class Inspector:
         return trace
 
     def _body_trace(self, role: str, query: str) -> Trace:
+        """Check the privileges of `role` for an inlined query, and return what it uses, bypassing the cache."""
         principal, trace = RolePrincipal(self.access, self.role), Trace(self.role)
         with self._gateway.internal_connection(about_rows=False) as connection:
             judge = ObjectChecker(
@@ -128,6 +131,7 @@ class Inspector:
         return trace
 
     def _policy_trace(self, role: str, table: Object, condition: str) -> tuple[Trace, set[str]]:
+        """Check that a policy's condition binds and is permitted, and return its trace and the names it uses."""
         sql = without_session_values(condition)
         # A column that the table lacks would bind to one of the user's query.
         self._describe(f"SELECT 1 FROM {table_sql(table)} WHERE {sql}")
@@ -135,6 +139,7 @@ class Inspector:
         return self._body_trace(role, f"SELECT {sql}"), names
 
     def _check_not_hidden(self, trace: Trace, names: set[str]) -> None:
+        """Raise NotSupportedError if a temporary object or CTE shadows a name that row-level security needs."""
         context = self._context
         own = {*context.temporaries, *context.connections.transactions.definitions.temporary_texts}
         relations = {table[2] for _, table, _ in trace.relations}
@@ -148,10 +153,11 @@ class Inspector:
             )
 
     def is_simple(self, sql: str, verb: str) -> bool:
-        """Return the cached result of `clauses.is_simple`."""
+        """Return whether a statement is on one table, with `clauses.MARKER` as its only filter. This is cached."""
         return self.cached(shape_of(sql), self._is_simple, sql, verb)
 
     def _is_simple(self, sql: str, verb: str) -> bool:
+        """Ask DuckDB's parser whether a statement is on one table, with `clauses.MARKER` as its only filter."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return clauses.is_simple(connection, sql, verb)
 
@@ -160,13 +166,14 @@ class Inspector:
         return any(map(self._gateway.has_macro, trace.functions))
 
     def relation(self, name: Name) -> Object | None:
-        """Return the table or view of the database that a name would mean."""
+        """Return the table or view that a name would mean, or None if it is temporary or in another database."""
         if self._is_temporary(name) or self._gateway.is_elsewhere(name):
             return None
         schema, last = self._gateway.schema_and_name(name)
         return RELATION, schema.lower(), last.lower()
 
     def _is_temporary(self, name: Name) -> bool:
+        """Return whether a name resolves to a temporary table or view of the session."""
         return folded(name[-1]) in self._context.temporaries and (len(name) == 1 or name[0].lower() == "temp")
 
     def temporary_view(self, name: Name) -> str | None:
@@ -178,21 +185,22 @@ class Inspector:
         return self.qualified(query, "main")
 
     def view(self, relation: Object) -> Definition | None:
-        """Return the definition of a view."""
+        """Return the catalog's definition of a view, or None if the relation is not a view."""
         return self._definition("VIEW", *relation[1:])
 
     def macro(self, call: Reference) -> Definition | None:
-        """Return the definition of the macro that is called."""
+        """Return the definition of the macro that is called, or None if the function is not a macro."""
         if not self._gateway.has_macro(call.name[-1].lower()):
             return None
         schema, name = ("main", *call.name)[-2:]
         return self._definition("MACRO TABLE" if call.is_source else "MACRO", schema.lower(), name.lower())
 
     def _definition(self, *key: str) -> Definition | None:
+        """Return the catalog's definition with this kind, schema and name, or None if there is none."""
         return next((one for one in self._catalog.definitions if one.key == key), None)
 
     def qualified(self, query: str, schema: str) -> str:
-        """Return the cached result of `qualified_in`."""
+        """Return a query with its relations schema-qualified, so that no CTE can hide them. This is cached."""
         return self.cached((query, schema), qualified_in, self._gateway, query, schema)
 
     def column_types(self, relation: Object) -> dict[str, str]:
@@ -205,5 +213,6 @@ class Inspector:
         self.cached(sql, self._describe, sql)
 
     def _describe(self, query: str) -> dict[str, str]:
+        """Bind a query in DuckDB, and return its column types by lowercase name."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return {name.lower(): kind for name, kind, *_ in duck.rows(connection, f"DESCRIBE {query}")}

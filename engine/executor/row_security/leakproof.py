@@ -57,7 +57,10 @@ class Leakproof:
 
 
 def leakproof(condition: str, alias: str, types: Mapping[str, str]) -> Leakproof | None:
-    """Recognize a leakproof condition on the table `alias`. `types` maps its lowercase column names to types."""
+    """Return a condition as `Leakproof` if it safely compares a column of `alias` to constants, or else None.
+
+    `types` maps the table's lowercase column names to types.
+    """
     lexemes = significant(condition)
     if [one.identifier.lower() for one in lexemes[:2]] == [alias.lower(), "."]:
         lexemes = lexemes[2:]
@@ -90,6 +93,7 @@ def fits(value: object, type_name: str) -> bool:
 
 
 def _is_time(text: str) -> bool:
+    """Return whether a string is a valid ISO date or timestamp."""
     try:
         return bool(_ISO_TIME.fullmatch(text) and datetime.fromisoformat(text))
     except ValueError:
@@ -105,6 +109,7 @@ class _Constants:
         self.parameters: list[tuple[str, str]] = []
 
     def is_safe(self, operand: str) -> bool:
+        """Return whether an operand is a constant or clock expression whose comparison with the column cannot fail."""
         if found := _CONSTANT.fullmatch(operand):
             return self._fits(int(found[1] or found[3]), found[2] or found[4] or self._type)
         if self._type not in _TIMES:
@@ -123,6 +128,7 @@ class _Constants:
         return not operand[1:].isdecimal() and self.is_safe(operand)
 
     def _fits(self, at: int, written_type: str) -> bool:
+        """Return whether a literal or parameter suits the column's type. A parameter is recorded for a later check."""
         type_name, lexeme = _SYNONYMS.get(written_type, written_type), self._lexemes[at]
         types = {type_name, self._type}
         if not (types <= _INTEGERS.keys() or types <= _TIMES or types in ({"VARCHAR"}, {"UUID"})):

@@ -69,7 +69,7 @@ class Rewriter:
         """This is true if the rewritten text itself keeps an UPDATE or DELETE away from hidden rows."""
 
     def statement(self, statement: Statement, trace: Trace) -> str:
-        """Rewrite a statement with numbered parameters."""
+        """Return the statement's SQL with the policies' conditions added. Its parameters must be numbered."""
         role, table = self._inspector.role, min(trace.protected)
         if functions := trace.functions & _READING_STATISTICS:
             raise unsupported(f"{min(functions)}()", table, "It could reveal values of hidden rows.")
@@ -104,6 +104,7 @@ class Rewriter:
         return self.conditions(role, table, command) + read
 
     def _in_place(self, statement: Statement, trace: Trace) -> str | None:
+        """Add the policies to the WHERE clause of a single-table statement, or return None if it needs subqueries."""
         inspector, reader, text = self._inspector, statement.reader, statement.text
         names = [one for one in statement.references.names if one.sort is ReferenceKind.RELATION]
         if len(names) != 1 or not may_be_simple(reader) or inspector.calls_macro(trace):
@@ -130,13 +131,14 @@ class Rewriter:
         return edited(text, [Edit(*clauses.where, f" WHERE {' AND '.join([policy, *safe, *guarded])} ")])
 
     def _query(self, sql: str, role: str) -> str:
-        """Rewrite the body of a view, macro or policy."""
+        """Return the body of a view, macro or policy with the policies that apply to `role` added."""
         trace = self._inspector.body_trace(role, sql)
         return self._with_subqueries(Statement(sql), role, trace) if trace.protected else sql
 
     def _with_subqueries(
         self, statement: Statement, role: str, trace: Trace, *, is_outermost: bool = False
     ) -> str:
+        """Return the SQL with a filtered subquery for each protected table, and each view or macro that reads one."""
         reader, targets = statement.reader, _targets(statement)
         edits, blanks = list[Edit](), [Edit(*span, _BLANK_TARGET) for span in targets]
         for name in statement.references.names:
@@ -184,6 +186,7 @@ class Rewriter:
         return None if body is None else self._expanded(body, role, call.name[-1])
 
     def _expanded(self, body: str, role: str, name: str) -> str | None:
+        """Return a view's or macro's body with policies applied, or None if it reads no protected table."""
         if not self._inspector.body_trace(role, body).protected:
             return None
         self._inspector.check_binds(body)
@@ -213,6 +216,7 @@ class Rewriter:
 
     @contextmanager
     def _inside(self, key: object, name: str) -> Iterator[None]:
+        """Mark a policy or body as being expanded in the block. Raises ProgrammingError (42P17) on recursion."""
         if key in self._expanding:
             raise ProgrammingError(
                 f'infinite recursion detected in policy for relation "{name}"', sqlstate="42P17"
@@ -246,11 +250,13 @@ def _targets(statement: Statement) -> list[tuple[int, int]]:
 
 
 def _end_of_call(reader: Reader, call: Reference) -> int:
+    """Return the text offset just after the closing parenthesis of a function call."""
     opening = next(at for at, one in enumerate(reader.lexemes) if one.start >= call.end)
     return reader.lexemes[reader.closing(opening) or opening].end
 
 
 def _as_subquery(reader: Reader, name: Reference, end: int, clauses: Clauses, query: str) -> Sequence[Edit]:
+    """Return the edit that replaces a table name or call by a subquery, aliased to that name if necessary."""
     has_alias = clauses.alias is not None or clauses.previous in _WITHOUT_ALIAS
     text = f"({query}\n)" if has_alias else f"({query}\n) AS {quote_identifier(name.name[-1])}"
     if clauses.previous in _WITHOUT_ALIAS:

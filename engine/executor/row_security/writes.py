@@ -69,6 +69,7 @@ def guards_of(
 def _guard(
     rewriter: Rewriter, table: Object, trace: Trace, verbs: set[str], commands: set[TablePrivilege]
 ) -> RowGuard:
+    """Build a table's `RowGuard`: the filters for the rows a write finds, and the checks on old and new rows."""
     def checks(command: str, *, is_new: bool = False) -> tuple[Check, ...]:
         return _checks(rewriter.conditions(trace.role, table, command, is_new=is_new))
 
@@ -88,6 +89,7 @@ def _guard(
 
 
 def _checks(conditions: Iterable[Condition]) -> tuple[Check, ...]:
+    """Convert policy conditions to the `Check`s of a `RowGuard`."""
     return tuple(Check(one.sql, one.policy) for one in conditions)
 
 
@@ -107,7 +109,10 @@ def _keeps_conditions(
 def listed_values(
     gateway: Gateway, rewriter: Rewriter, statement: Statement, trace: Trace
 ) -> Sequence[ListedValues] | None:
-    """Return what decides whether an INSERT of constants passes its policies, or None if only a check can tell."""
+    """Return the listed values that must equal session values for an INSERT … VALUES to pass its policies.
+
+    None means that only a check of the rows can tell.
+    """
     is_short = statement.verb == "INSERT" and len(statement.text) < _MAX_INSPECTED_CHARACTERS
     rows = rows_in(statement.head_and_returning[0]) if is_short else None
     table = None if rows is None else gateway.find_placed(rows.parts.name)

@@ -89,6 +89,7 @@ def _dependents(context: Context, gone: set[_Key]) -> list[Definition]:
 
 
 def _named(context: Context, known: ParsedDefinition) -> set[_Key]:
+    """Return the keys of all objects that a view or macro references."""
     return {_resolve(context, mention, known.schema) for body in known.mentions for mention in body}
 
 
@@ -103,6 +104,7 @@ def _resolve(context: Context, mention: Mention, schema: str) -> _Key:
 
 
 def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Key:
+    """Return the lowercase (kind, schema, name) key of a name, using `schema` if it is unqualified."""
     if context.gateway.is_elsewhere(name):
         return sort, "", ".".join(name).lower()
     schema, last = context.gateway.schema_and_name(name) if len(name) > 1 else (schema, name[0])
@@ -110,5 +112,6 @@ def _key(context: Context, sort: str, name: tuple[str, ...], schema: str) -> _Ke
 
 
 def _key_of(definition: Definition) -> _Key:
+    """Return the key by which references identify a view or macro."""
     kind, schema, name = definition.key
     return _SORTS.get(kind.split()[0], kind), schema, name

@@ -138,6 +138,7 @@ def _checked_temp_directory(gateway: Gateway, connection: duck.Connection, parse
 
 
 def _check_is_harmless(name: str, parsed: Configuration) -> None:
+    """Raise NotSupportedError for a default collation that is not bytewise, or for disabling local files."""
     value = parsed.value_sql.strip("'\"").lower()
     if name == "default_collation" and value not in _BY_BYTES:
         raise NotSupportedError(

@@ -127,4 +127,5 @@ def check_unlocked(context: Context, name: str) -> None:
 
 
 def _node_values(_: Gateway) -> dict[str, Value]:
+    """Create the empty map of the emulated settings that all sessions of a node share."""
     return {}

@@ -20,7 +20,7 @@ _FORGIVING = "SYNTACTIC_ERRORS_DO_NOT_INVALIDATE"
 
 
 def run_by_policy(context: Context, sql: str, run: Callable[[], Result]) -> Result:
-    """Run a client statement under the session's invalidation policy. Raises errors.Error."""
+    """Run a client statement, under a savepoint if the invalidation policy forgives errors. Raises errors.Error."""
     if context.connections.transactions.explicit is None:
         context.kept.pop(CURRENT_POLICY, None)  # This policy belonged to a transaction that has ended.
         return run()

@@ -23,7 +23,10 @@ _STATEMENTS: dict[tuple[str, ...], str] = {DELETE_ROWS: "DELETE FROM", DROP: "DR
 
 
 def create(context: Context, statement: Statement, run: Callable[[Statement], Result]) -> Result:
-    """Run a CREATE TEMPORARY TABLE. `run` executes it without the ON COMMIT clause. Raises errors.Error."""
+    """Run a CREATE TEMPORARY TABLE, and register its ON COMMIT action. Raises errors.Error.
+
+    `run` executes the statement without that clause.
+    """
     sql, action = cut_on_commit(statement.text)
     is_postgresql = context.dialect is Dialect.POSTGRESQL or context.client.protocol == "postgres"
     if action == DELETE_ROWS and not is_postgresql:

@@ -22,7 +22,7 @@ _INTERNAL = ("temp", "system")
 
 
 def set_path(context: Context, parsed: Configuration) -> None:
-    """Run a USE, or a SET, RESET or PRAGMA of one of `NAMES`. Raises errors.Error."""
+    """Change the session's search path by USE, or by setting `search_path` or `schema`. Raises errors.Error."""
     connection, name = context.connections.gateway, parsed.name
     duck.parse(connection, parsed.text)
     if parsed.scope == "GLOBAL":

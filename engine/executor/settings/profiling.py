@@ -56,7 +56,7 @@ _DRAWN = frozenset({"json", "html", "graphviz", "yaml", "mermaid"})
 
 
 def switch(context: Context, parsed: Configuration) -> None:
-    """Run a SET, RESET or PRAGMA of one of `SWITCHES`. Raises errors.Error."""
+    """Turn profiling on or off, or change its format or file, by SET, RESET or PRAGMA. Raises errors.Error."""
     before = {name: context.kept[name].text for name in (OUTPUT, FORMAT) if name in context.kept}
     with emulated_settings.validation_instance() as validator:
         if FORMAT in before:  # DuckDB rejects a file name that does not match the format.
@@ -121,6 +121,7 @@ def _write(
     form: str,
     output: emulated_settings.Value | None,
 ) -> None:
+    """Write a statement's profile to the output file, or else send it as a notice. A failure only warns."""
     try:
         text = _profile(statement, time.time() - started_at, source, form)
         if output is None:
@@ -136,6 +137,7 @@ def _write(
 
 
 def _profile(statement: str, time_s: float, source: duck.Connection | None, form: str) -> str:
+    """Render a statement's profile in a format. Without a source connection, it has only the SQL and time."""
     if form != "json":
         if source is None:
             return f"{statement}\nTotal Time: {time_s:.4f}s\n"

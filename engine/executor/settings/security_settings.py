@@ -59,7 +59,7 @@ class SecuritySettings:
         """Every user has these settings, so they become variables only once some SQL has named them."""
 
     def get(self, name: str) -> str | None:
-        """Return the value in force."""
+        """Return a setting's locked value, or else the session's, or else its default, or None if it has none."""
         value = self._locked().get(name, self.values.get(name))
         return DEFAULTS.get(name) if value is None else value
 
@@ -88,7 +88,7 @@ class SecuritySettings:
             )
 
     def assign(self, name: str, value: str | None) -> None:
-        """Store a value."""
+        """Store a setting's value without checks, or reset it for None. Setting `role` switches the client's role."""
         if name == ROLE and name not in self.values and value in (None, NO_ROLE):
             return  # A primary of an earlier release would not know this setting.
         self.values[name] = value
@@ -97,7 +97,7 @@ class SecuritySettings:
             self._context.client = replace(self._context.client, role=role)
 
     def run(self, parsed: Configuration) -> None:
-        """Run a SET or RESET. Raises errors.Error."""
+        """Run a SET, SET LOCAL or RESET of `role`, `row_security` or a custom setting. Raises errors.Error."""
         name, transaction = parsed.name, self._context.connections.transactions.explicit
         if parsed.scope == "GLOBAL":
             raise NotSupportedError(
@@ -140,7 +140,7 @@ class SecuritySettings:
             self.assign(ROLE, before)
 
     def read_variable(self, name: str) -> None:
-        """Take over the result of a SET VARIABLE that DuckDB has run. Raises errors.Error."""
+        """Copy a DuckDB variable into the custom setting of that name, after SET VARIABLE. Raises errors.Error."""
         sql = f"SELECT CAST(system.main.getvariable({quote_string(name)}) AS VARCHAR)"
         ((self.variables[name],),) = duck.rows(self._context.connections.gateway, sql)
         self.assign(name, self.variables[name])
@@ -161,6 +161,7 @@ class SecuritySettings:
         self._update_variables()
 
     def _update_variables(self) -> None:
+        """Copy the changed custom settings into DuckDB's variables on all of the session's connections."""
         connections = self._context.connections
         for name in (
             {*self.values, *self.variables, *self._locked()}
@@ -175,8 +176,10 @@ class SecuritySettings:
                 self._context.gateway.settings_version += 1
 
     def _locked(self) -> dict[str, str]:
+        """Return the settings whose values are fixed for the session's user and role, by name."""
         return self._context.gateway.access.locked_settings(self._context.client)
 
 
 def _reads_variables(sql: str) -> bool:
+    """Return whether the SQL mentions `getvariable` or `duckdb_variables`."""
     return "getvariable" in (folded := sql.lower()) or "duckdb_variables" in folded

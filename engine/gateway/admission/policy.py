@@ -75,19 +75,23 @@ class _Lane:
     """No waiting scan starts before this time."""
 
     def add(self, scan: Scan) -> None:
+        """Queue a scan after those of its role and shape. A role earns no credit for the time it was idle."""
         self.turns[scan.role] = max(self.turns.get(scan.role, 0.0), self.virtual_time)
         self.waiting.setdefault(scan.role, {}).setdefault(scan.shape, deque()).append(scan)
 
     def first_of(self, role: str) -> Scan:
+        """Return the waiting scan that a role would start next, without removing it."""
         return next(iter(self.waiting[role].values()))[0]
 
     def charge(self, scan: Scan, cost: float) -> None:
+        """Delay the next turn of a scan's role by `cost`, and move its shape to the end of that role's rotation."""
         self.virtual_time = max(self.virtual_time, self.turns[scan.role])
         self.turns[scan.role] = self.virtual_time + cost
         shapes = self.waiting[scan.role]
         shapes[scan.shape] = shapes.pop(scan.shape)
 
     def remove(self, scan: Scan) -> None:
+        """Take a waiting scan out of the lane, and reset all turns if the lane is then empty."""
         shapes = self.waiting[scan.role]
         shapes[scan.shape].remove(scan)
         if not shapes[scan.shape]:
@@ -180,16 +184,19 @@ class Policy:
         return cheap.role != scan.role and cheap.quota.weight >= scan.quota.weight
 
     def _learn(self, shape: Hashable, duration_s: float) -> None:
+        """Update a shape's estimated duration with a new measurement."""
         # A geometric mean soon forgets an outlier, such as a first run that had to be planned.
         self._estimates_s[shape] = math.sqrt(self._estimates_s.get(shape, duration_s) * duration_s)
 
     def _lane_of(self, scan: Scan) -> int:
+        """Return the lane for the estimated duration of a scan's shape, or UNKNOWN if there is no estimate."""
         if (estimate_s := self._estimates_s.get(scan.shape)) is None:
             return UNKNOWN
         exceeded = bisect_right(LANE_BOUNDS_S, estimate_s)
         return UNKNOWN + exceeded if exceeded else CHEAP
 
     def _expire(self, now: float) -> None:
+        """Free the slots of scans paused beyond the grace period, and mark overdue unknown shapes as not cheap."""
         for scan in list(self.running):
             if scan.paused_at + GRACE_S <= now:
                 self.running.remove(scan)
@@ -198,6 +205,7 @@ class Policy:
                 self._learn(scan.shape, 2 * LANE_BOUNDS_S[0])
 
     def _release_held(self) -> None:
+        """Move held scans into their lanes, in arrival order, as far as each role's concurrency limit allows."""
         for role, held in list(self._held.items()):
             while held and self._is_below_limit(role):
                 scan = held.popleft()
@@ -233,12 +241,14 @@ class Policy:
         return None
 
     def _is_below_limit(self, role: str) -> bool:
+        """Return whether a role has fewer scans running or waiting in lanes than its concurrency limit."""
         held = self._held[role]
         limit = held[-1].quota.limit  # The latest scan knows the current limit.
         in_lanes = self.queued[role] - len(held)
         return limit is None or in_lanes + sum(one.role == role for one in self.running) < limit
 
     def _slots(self, scan: Scan, now: float) -> int:
+        """Return the slot count for a scan's lane: doubled if cheap, and halved if slow while cheap scans arrive."""
         if (
             scan.lane == CHEAP
         ):  # These spend about half of their time waiting for the interpreter or a hand-off.
@@ -246,6 +256,7 @@ class Policy:
         return (scan.slots + 1) // 2 if scan.lane > UNKNOWN and now < self._reserved_until else scan.slots
 
     def _has_slot(self, scan: Scan, now: float) -> bool:
+        """Return whether a scan may start now, counting only unexpired leases in its own and earlier lanes."""
         holders = [one for one in self.running if one.lane <= scan.lane and now < one.lease_ends_at]
         roles = {one.role for one in holders if one.lane == scan.lane}
         return not roles or len(holders) < self._slots(scan, now) + (0 if scan.role in roles else scan.slots)

@@ -76,7 +76,7 @@ class Scheduler:
             self._dispatch()
 
     def _enqueue(self, scan: Scan) -> threading.Event | None:
-        """Return the event for which a scan must wait, or None if it has started."""
+        """Queue a scan, and return the event to wait for, or None if it has started. A full queue raises 53000."""
         event = self._waiters[scan] = threading.Event()
         self._policy.enqueue(scan)
         self._dispatch()
@@ -97,6 +97,7 @@ class Scheduler:
     def _wait(
         self, running: Running, scan: Scan, event: threading.Event, is_urgent: Callable[[], bool]
     ) -> None:
+        """Block until a queued scan starts, or start it early if it becomes urgent. Raises QueryCanceledError."""
         began_s, outcome = time.monotonic(), "canceled"
         try:
             with running.queued(event.set):
@@ -116,10 +117,12 @@ class Scheduler:
                 self.waited_s += time.monotonic() - began_s
 
     def _withdraw(self, scan: Scan) -> None:
+        """Remove a waiting scan from the queue, without waking its thread."""
         del self._waiters[scan]
         self._policy.withdraw(scan)
 
     def _dispatch(self) -> None:
+        """Free the slots of finished scans, wake the scans that may start, and schedule a tick if any still wait."""
         now = time.monotonic()
         while self._finished:
             self._policy.finish(*self._finished.popleft(), now)
@@ -132,7 +135,7 @@ class Scheduler:
 
 
 class _Slot:
-    """This implements `interruption.Slot`."""
+    """A `_Slot` lets a statement pause, resume and release its admission slot, as an `interruption.Slot`."""
 
     __slots__ = ("_scan", "_scheduler")
 
@@ -141,10 +144,13 @@ class _Slot:
         self._scan = scan
 
     def pause(self) -> None:
+        """Mark the scan as waiting for a lock or its client, so that it loses its slot after the grace period."""
         self._scan.paused_at = time.monotonic()
 
     def resume(self) -> None:
+        """Count the paused scan as running again, without waiting for a free slot."""
         self._scheduler.resume(self._scan)
 
     def release(self, duration_s: float) -> None:
+        """Free the slot, and report the scan's duration for its shape's estimate."""
         self._scheduler.finish(self._scan, duration_s)

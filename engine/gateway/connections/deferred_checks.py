@@ -89,7 +89,7 @@ class CheckScheduler:
             self._state = DeferredChecks(waiting, self._state.modes)
 
     def defers(self, check: Check) -> bool:
-        """Return whether a check would be deferred."""
+        """Return whether a constraint check would wait until COMMIT under the current SET CONSTRAINTS modes."""
         return self._state.defers(check)
 
     def set_modes(self, names: Iterable[str], *, deferred: bool) -> None:
@@ -111,6 +111,7 @@ class CheckScheduler:
             self._state = DeferredChecks(modes=self._state.modes)
 
     def _run(self, checks: Sequence[Check]) -> None:
+        """Run constraint checks, after spilling the write sets into DuckDB so that the checks see those rows."""
         if checks:
             self._transactions.write_sets.spill()
         for check in checks:
@@ -127,13 +128,13 @@ class CheckScheduler:
         self._state = DeferredChecks(waiting, self._state.modes)
 
     def state(self) -> DeferredChecks:
-        """Return the current state, for a savepoint to `restore` later."""
+        """Return the deferred checks and SET CONSTRAINTS modes, for a savepoint to `restore` later."""
         return self._state
 
     def restore(self, state: DeferredChecks) -> None:
-        """Restore the state of a savepoint."""
+        """Reset the deferred checks and SET CONSTRAINTS modes to those of a savepoint."""
         self._state = state
 
     def clear(self) -> None:
-        """Reset the state at the end of the transaction."""
+        """Discard the deferred checks and SET CONSTRAINTS modes at the end of the transaction."""
         self._state = _INITIAL_STATE

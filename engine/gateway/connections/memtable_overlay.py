@@ -39,7 +39,10 @@ class MemtableOverlay:
         self._missing = catalog.tables.keys() & {key for one in unflushed.values() for key in one.table_keys}
 
     def show(self, sql: str | None = None) -> None:
-        """Create the views of the tables that a query may read, or of all. Raises errors.Error."""
+        """Create temporary views with the unflushed writes of the tables that a query may read, or of all tables.
+
+        Raises errors.Error.
+        """
         tables = [self._catalog.tables[key] for key in self._missing]
         for table in tables if sql is None else reachable_tables(sql, self._catalog, tables):
             branches = (
@@ -97,13 +100,17 @@ def _after_changes(connection: duck.Connection, stored: str, names: Sequence[str
 
 
 def _create(connection: duck.Connection, query: str, parameters: Parameters = None) -> str:
-    """Create a temporary table. The query cannot guess its name, and so cannot read it past the privileges."""
+    """Store a query's rows in a temporary table, and return its name.
+
+    The name is random, so that the user's query cannot read the table past the privileges.
+    """
     name = f'temp.main."{ROWS_PREFIX}{os.urandom(12).hex()}"'
     duck.execute(connection, f"CREATE TEMP TABLE {name} AS {query}", parameters)
     return name
 
 
 def _into(table: str, insert: str) -> str:
+    """Return an INSERT with its target replaced by `table`."""
     if (target := find_target(insert)) is None:
         raise InternalError("the INSERT of a batch has no target")
     _, start, end = target

@@ -13,7 +13,7 @@ The gateway connection may be in any transaction, but must have no open result:
 
     overlay = Overlay(gateway, connection, writers, changed, has_own_names=…, is_collated=…)
     try:
-        sql, parameters = overlay.bind(plan, text, parameters)   # or: overlay.show_reached(text), and then the text
+        sql, parameters = overlay.bind(plan, text, parameters)   # or: overlay.overlay_tables(text), and then the text
         duck.execute(connection, sql, parameters)
     except BaseException:
         overlay.close()
@@ -87,9 +87,9 @@ class Overlay:
         return number in self._written and (self._changed is None or self._changed(table, number))
 
     def bind(self, plan: Plan, text: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Return the SQL and parameters that run a plan on the gateway connection. Raises errors.Error.
+        """Return the SQL and parameters that run a plan at the gateway, including the transaction's writes.
 
-        The plan must not be routed to a single shard. `text` is the user's SQL.
+        The plan must not be routed to a single shard. `text` is the user's SQL. Raises errors.Error.
         """
         fragments = plan.fragments()
         if not fragments:
@@ -103,7 +103,8 @@ class Overlay:
         return sql, parameters_in(sql, parameters)
 
     def over_views(self, text: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Prepare the overlay like `bind`, for SQL that runs unchanged."""
+        """Make the transaction's writes visible in the views that the SQL reads, and return both arguments unchanged.
+        """
         self.overlay_tables(text)
         return text, parameters
 
@@ -130,7 +131,7 @@ class Overlay:
         return self._copied(table, shard) if self.is_changed(table, shard) else shard_table(table, shard)
 
     def numbered(self, table: Table, shard: int) -> tuple[str, str]:
-        """Return a relation like `relation`, and the name of its column with the writer's rowids."""
+        """Return the relation for a shard that includes the transaction's writes, and the name of its rowid column."""
         if self.is_changed(table, shard):
             return self._copied(table, shard, numbered=True), quote_identifier(ROW)
         return shard_table(table, shard), "rowid"
@@ -248,14 +249,17 @@ def _writer_sql(fragment: Fragment, shard: int, lent: Mapping[str, str]) -> str:
 
 
 def _tables_in(fragment: Fragment) -> list[Table]:
+    """Return the tables that a fragment reads, once per reference."""
     return [piece.table for piece in fragment.pieces if isinstance(piece, TableSlot)]
 
 
 def _columns_of(table: Table) -> str:
+    """Return a table's quoted column names as a comma-separated select list."""
     return ", ".join(quote_identifier(column.name) for column in table.columns)
 
 
 def _not_carried(table: Table) -> NotSupportedError:
+    """Return the error for a written table whose values cannot be copied between connections for reading."""
     return NotSupportedError(
         f'cannot read "{table.name}" after writing to it in this transaction: it has values that cannot be '
         "transferred between connections",

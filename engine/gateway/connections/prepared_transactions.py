@@ -152,6 +152,7 @@ class TransactionPreparer:
             own.shared.count("rolled back")
 
     def _end(self, prepared: Prepared, head: Head, *, commits: bool) -> Task[None]:
+        """Commit an internal transaction that erases the prepared state and, if `commits`, applies its writes."""
         own = self._transactions
         registry = own.shared.prepared
         # A change stream finds the parts of a distributed transaction by its name.
@@ -181,6 +182,10 @@ class TransactionPreparer:
 
     @contextmanager
     def _pinned(self, head: Head) -> Iterator[Mapping[int, Bodies | None]]:
+        """Yield a prepared transaction's WAL operations by shard, and keep checkpoints from moving them meanwhile.
+
+        None means that a shard already stores them as rows.
+        """
         stores = self._transactions.shared.stores
         with ExitStack() as stack:
             yield {

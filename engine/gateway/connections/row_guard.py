@@ -38,7 +38,7 @@ class RowGuard:
         return " ".join((*self.filters.values(), *checks))
 
     def mapped(self, change: Callable[[str], str]) -> RowGuard:
-        """Apply a function to the text of each condition."""
+        """Return a copy of the guard with a function applied to the SQL of each condition."""
 
         def changed(checks: _Checks) -> _Checks:
             return {

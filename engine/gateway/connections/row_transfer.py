@@ -89,6 +89,7 @@ class _Rows:
                 yield batch
 
     def _read(self) -> Generator[pa.RecordBatch, None, None]:
+        """Run each source's query in turn, and yield its non-empty Arrow batches."""
         for connection, sql in self._sources:
             parameters = parameters_in(sql, self._parameters)
             for batch in duck.arrow_stream(connection, sql, parameters, BATCH_ROWS):

@@ -70,6 +70,7 @@ class Savepoints:
         self._made.clear()
 
     def _find(self, name: str) -> int:
+        """Return the stack index of the latest savepoint of this name. Raises ProgrammingError (3B001)."""
         for at in reversed(range(len(self._made))):
             if self._made[at].name == name:
                 return at

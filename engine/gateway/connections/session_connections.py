@@ -111,11 +111,13 @@ class SessionConnections:
                 self.notices.append(Notice(message, "01000", severity="WARNING"))
 
     def _new_gateway(self) -> duck.Connection:
+        """Open a DuckDB connection with the gateway's search path, but without the session's settings."""
         connection = duck.cursor(self.instance)
         self._set_path(connection, SEARCH_PATH)
         return connection
 
     def _set_path(self, connection: duck.Connection, path: str) -> None:
+        """Set a connection's search path, adding the file guard if the session may not read files."""
         duck.execute(
             connection, f"SET search_path = '{path if self._may_read_files else guarded_search_path(path)}'"
         )
@@ -146,7 +148,7 @@ class SessionConnections:
             self._profiled = None
 
     def shard(self, number: int, filters: Filters = None) -> duck.Connection:
-        """Return the session's connection to a shard, which shows what is committed, as `Transactions.show` does."""
+        """Return the session's connection to a shard, after flushing the committed writes that `filters` may match."""
         self.transactions.shared.show([number], filters)
         connection = self._shards.get(number)
         if connection is None:
@@ -178,6 +180,7 @@ class SessionConnections:
         return self._new(number, self._may_read_files)
 
     def _new(self, number: int | None, may_read_files: bool | None) -> duck.Connection:
+        """Open a connection with the session's settings, to a shard after flushing it, or to the gateway for None."""
         if number is not None:
             self.transactions.shared.show([number])
         connection = duck.cursor(self.instance)
@@ -215,7 +218,7 @@ class SessionConnections:
 
     @property
     def settings(self) -> Mapping[str, tuple[str, Parameters]]:
-        """Return the statements passed to `repeat_on_shards`, by key."""
+        """Return the statements that reproduce the session's DuckDB settings on a new connection, by key."""
         return self._settings
 
     def repeat_on_shards(self, key: str, sql: str, parameters: Parameters = None) -> None:

@@ -46,9 +46,9 @@ class _Written:
 
 
 class SessionDdl:
-    """This is the DDL state of one session, used only by its thread.
+    """A `SessionDdl` takes one session's DDL locks, and commits or undoes its DDL. Only its thread uses it.
 
-    `SessionTransactions` describes `before_commit`.
+    `before_commit` is called before a write commits, and rolls it back by raising.
     """
 
     def __init__(
@@ -72,6 +72,7 @@ class SessionDdl:
 
     @property
     def _undo(self) -> Undo:
+        """Return the database's service that rolls back uncommitted DDL. Raises InternalError if it has none."""
         undo = self._transactions.shared.definitions
         if undo is None:
             raise InternalError("DDL ran in a transaction without rollback state")
@@ -148,6 +149,7 @@ class SessionDdl:
             own.shared.definitions.settle()
 
     def _acquire(self, transaction: Transaction, lock: Lock) -> None:
+        """Acquire one lock within `lock_timeout`. Other requests may overtake one for the exclusive catalog lock."""
         own = self._transactions
         # Every statement would queue behind this one, for as long as any transaction stays open.
         yields = lock == (CATALOG, Mode.EXCLUSIVE)
@@ -228,6 +230,7 @@ class SessionDdl:
 
     @contextmanager
     def _committing(self, transaction: Transaction) -> Iterator[None]:
+        """Tie the DDL to the block's commit or prepare, by a write on the reference shard in the same transaction."""
         self._transactions.snapshots.let_go()
         with (
             self._transactions.atomic([REFERENCE_SHARD]) as writers,
@@ -251,5 +254,6 @@ class SessionDdl:
                 start_thread(self._settle, name="duckraft-undo")
 
     def _settle(self) -> None:
+        """Finalize or undo the DDL of an ended transaction, ignoring errors, since the next DDL retries that."""
         with suppress(Error):
             self._undo.settle()

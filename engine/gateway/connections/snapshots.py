@@ -196,7 +196,10 @@ class SessionSnapshots:
         )
 
     def on_shard(self, number: int, filters: Filters = None) -> duck.Connection:
-        """Return the connection for a query that needs only this shard. `Transactions.show` describes `filters`."""
+        """Return the connection for a query that needs only this shard, with its snapshot up to date.
+
+        Only the committed writes that `filters` may match have to be flushed first.
+        """
         self._admit((number,))
         self.start_statement((number,))
         transaction = self._explicit
@@ -271,7 +274,10 @@ class SessionSnapshots:
             self._begin_reading(reader, numbers)
 
     def read_overlaid(self, numbers: Collection[int], filters: Filters, run: Callable[[], None]) -> None:
-        """Run a query of the gateway's views like `read_together`, but without waiting for a checkpoint."""
+        """Start a query of the gateway's views on a consistent snapshot, without waiting for a checkpoint.
+
+        Temporary views add the writes that the checkpoint holds back. The snapshot lasts until `end_reading`.
+        """
         with self._overlaying(numbers, filters):
             overlay = self.overlay
         try:
@@ -284,8 +290,10 @@ class SessionSnapshots:
 
     @contextmanager
     def overlaid(self) -> Iterator[None]:
-        """Run a block that only queries the gateway's views like `consistent_snapshot`, without waiting for a
-        checkpoint."""
+        """Give the block a consistent snapshot of all shards, without waiting for a checkpoint.
+
+        The block must only query the gateway's views, to which unflushed writes are added.
+        """
         self.read_overlaid(list(self._shared.stores), None, self._connections.transactions.check_layout)
         try:
             yield
@@ -388,7 +396,7 @@ class SessionSnapshots:
                 connection.close()
 
     def end_reading(self, of: duck.Connection | None = None, *, must_commit: bool = False) -> None:
-        """End the snapshot that `read_together` has taken.
+        """End the DuckDB transaction that holds a statement's snapshot, if there is one.
 
         If `of` is given, the snapshot must be on that connection, since a result may end after a newer snapshot has
         begun on another. With `must_commit`, raise errors.Error if objects created in the snapshot are lost.
@@ -440,6 +448,7 @@ class SessionSnapshots:
             self._rebuild(stale)
 
     def _rebuild(self, writers: Sequence[ShardWriter]) -> None:
+        """Replay the transaction's recorded operations on writers that were restarted on a newer snapshot."""
         own = self._connections.deviating(self._connections.settings_version())
         for writer in writers:
             writer.rebuild(own)
@@ -463,6 +472,7 @@ class SessionSnapshots:
             transaction.pinned_shards = frozenset()
 
     def _end_held(self, verb: str) -> None:
+        """End the statement's snapshot, and every held one with `verb` (COMMIT or ROLLBACK), ignoring errors."""
         held, self._held = self._held, []
         self.end_reading()
         for connection in held:
@@ -470,11 +480,12 @@ class SessionSnapshots:
                 duck.clean_up(connection, self._ending(verb))
 
     def _ending(self, verb: str) -> str:
-        """Return the statement that ends the snapshot. An overlay must not outlive it."""
+        """Discard any memtable overlay, and return ROLLBACK if there was one, so that its views end, or else `verb`."""
         overlay, self.overlay = self.overlay, None
         return verb if overlay is None else "ROLLBACK"
 
     def _begin_reading(self, connection: duck.Connection, numbers: Collection[int]) -> None:
+        """End the previous statement snapshot, and begin one of these shards on a connection, until `end_reading`."""
         self.end_reading()
         self._reading = connection
         try:

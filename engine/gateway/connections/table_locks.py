@@ -72,6 +72,7 @@ class DdlScope:
 
 
 def _in_order(catalog: Mode, modes: dict[Key, Mode]) -> list[Lock]:
+    """Return the catalog lock followed by the table locks sorted by key, the order that all sessions use."""
     return [(CATALOG, catalog), *((relation(key), mode) for key, mode in sorted(modes.items()))]
 
 

@@ -32,6 +32,7 @@ class _Timer:
     call: Callable[[_Timer], None]
 
     def expire(self) -> None:
+        """Invoke the callback with this timer. The watchdog calls this at the deadline."""
         self.call(self)
 
 
@@ -120,7 +121,7 @@ class TransactionLimits:
         self.end(transaction, error)
 
     def _time(self, transaction: Transaction | None) -> None:
-        """Replace the timer, because the transaction or its timeout has changed."""
+        """Restart the `transaction_timeout` timer for a changed transaction or timeout. None only cancels it."""
         if self._whole is not None:
             watchdog.forget(self._whole)
             self._whole = None
@@ -167,6 +168,7 @@ class TransactionLimits:
             self._calls.release()
 
     def _undo_later(self, transaction: Transaction) -> None:
+        """Schedule another attempt to roll back a transaction whose session is busy."""
         watchdog.watch(_Timer(lambda _: self._undo(transaction)), time.monotonic() + _AGAIN_S)
 
     def _fail(self) -> None:
@@ -177,6 +179,7 @@ class TransactionLimits:
 
 
 def _too_long() -> QueryCanceledError:
+    """Return the error (25P04) for a transaction that exceeded `transaction_timeout`."""
     return QueryCanceledError(
         "the transaction was rolled back due to transaction_timeout",
         sqlstate="25P04",
@@ -185,6 +188,7 @@ def _too_long() -> QueryCanceledError:
 
 
 def _idle() -> QueryCanceledError:
+    """Return the error (25P03) for a transaction that exceeded `idle_in_transaction_session_timeout`."""
     return QueryCanceledError(
         "the transaction was rolled back due to idle_in_transaction_session_timeout",
         sqlstate="25P03",

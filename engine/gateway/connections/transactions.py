@@ -140,7 +140,10 @@ class SessionTransactions:
         )
 
     def commit_task(self) -> Task[bool]:
-        """Run `commit` as a task. The caller must be in a worker thread, unless the transaction `is_in_memory`."""
+        """Commit the explicit transaction as a task, and return False if there is none or it had failed.
+
+        The caller must be in a worker thread, unless the transaction `is_in_memory`.
+        """
         transaction = self.explicit
         if transaction is None:
             return False
@@ -163,6 +166,7 @@ class SessionTransactions:
         return True
 
     def _finish_checks(self, transaction: Transaction) -> None:
+        """Run the deferred constraint checks and reserve drawn sequence values, if the transaction has written."""
         if transaction.has_written or transaction.defines:
             self.keys.finish()
             self._reserve_sequences(transaction)
@@ -258,7 +262,7 @@ class SessionTransactions:
         return self.explicit is not None and (self.explicit.has_looked or bool(self._savepoints))
 
     def open(self) -> Transaction:
-        """Return the current transaction, for a statement that requires one."""
+        """Return the current transaction, without beginning one. Raises InternalError if none is open."""
         if self.current is None:
             raise InternalError("statement requires a transaction, but none is open")
         return self.current
@@ -321,6 +325,7 @@ class SessionTransactions:
         transaction.has_looked = True
 
     def _lock_tables(self, transaction: Transaction, uses: FindUses) -> None:
+        """Wait for a statement's table locks, and raise if DDL or resharding has invalidated it meanwhile."""
         locks, version = self.shared.locks, self.shared.catalog_version()
         taken: list[Lock] = []
         while True:
@@ -362,6 +367,7 @@ class SessionTransactions:
         return True
 
     def _note_locked(self, transaction: Transaction, taken: Iterable[Lock]) -> None:
+        """Record that the transaction has table locks, and report an explicit one's new locks to `on_read_lock`."""
         transaction.keeps_definitions = transaction.has_looked = True
         for resource, _ in () if transaction.implicit else taken:
             self.on_read_lock(transaction, resource, None)
@@ -433,6 +439,7 @@ class SessionTransactions:
         self._change_checks(lambda state: DeferredChecks({**state.waiting, **added}, state.modes))
 
     def _change_checks(self, change: Callable[[DeferredChecks], DeferredChecks]) -> None:
+        """Apply a function to the transaction's deferred checks, and to those stored in each savepoint."""
         self.keys.restore(change(self.keys.state()))
         self._savepoints.change_checks(change)
 
@@ -537,6 +544,7 @@ class SessionTransactions:
         return self._connections.deviating(self._connections.settings_version())
 
     def _writer(self, transaction: Transaction, number: int, *, is_certain: bool) -> ShardWriter:
+        """Return the transaction's writer for a shard, creating it and its DuckDB transaction on first use."""
         writer = transaction.writers.get(number)
         if writer is None:
             self.shared.admit_writer(transaction, number)

@@ -83,12 +83,14 @@ def select_lists(
 
 
 def _encoded(column: Column) -> str:
+    """Return the select item that sends a column as Arrow, encoding the types that would not survive."""
     name = quote_identifier(column.name)
     carried = unions.encode_sql(name, column.type)
     return name if carried == name else f"{carried} AS {name}"
 
 
 def _decoded(column: Column, state: str | None) -> str:
+    """Return the select item that restores a column's type or aggregate state after it has arrived as Arrow."""
     name = quote_identifier(column.name)
     if state is not None:
         return f"{state.format(name)} AS {name}"

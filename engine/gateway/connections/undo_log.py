@@ -96,6 +96,7 @@ class UndoLog:
 
 
 def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
+    """Undo one record: drop the created object, or restore a temporary table's rows from their copy."""
     if not change.copy:
         duck.execute(connection, f"DROP {change.kind} {name}")
         return
@@ -109,6 +110,7 @@ def _undo(connection: duck.Connection, change: _Change, name: str) -> None:
 
 
 def _full(place: list[str]) -> str:
+    """Join a database, schema and name into a quoted SQL name."""
     return ".".join(map(quote_identifier, place))
 
 

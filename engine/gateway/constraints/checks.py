@@ -206,6 +206,7 @@ class ForeignKeyCheck:
                 )
 
     def _run(self) -> None:
+        """Lock the values, and raise IntegrityError if a child row references one that the parent lacks."""
         self.lock()
         finder, link = self.finder, self.link
         if self.values is not None and link.by_value:
@@ -293,7 +294,7 @@ def _any_orphan(
 
 
 def _refuse_repeated(unique: BoundUniqueKey, counts: Counter[Value]) -> None:
-    """Raise DuckDB's error for a value that several rows have."""
+    """Raise a duplicate key error if any of the counted values occurs in more than one row."""
     value = min((value for value, rows in counts.items() if rows > 1), default=None)
     if value is not None:
         raise duplicate_error(unique.key.table, unique.definition, value)

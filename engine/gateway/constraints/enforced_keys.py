@@ -113,7 +113,7 @@ class Key:
         return tuple(texts)
 
     def values_of(self, rows: Iterable[Sequence[Any]] | None) -> list[Value] | None:
-        """Apply `value_of` to each row. Return None if any result is uncertain."""
+        """Convert rows of Python values to key values, as strings. Return None if any result is uncertain."""
         found = [None] if rows is None else [self.value_of(row) for row in rows]
         return None if None in found else [value for value in found if value is not None]
 
@@ -272,7 +272,10 @@ class EnforcedKeys:
 def bind_unique_key(
     gateway: Gateway, table: Table, key: UniqueKey, connection: duck.Connection | None = None
 ) -> BoundUniqueKey:
-    """Bind a unique key. If the table is being altered, `connection` must see it. Raises errors.Error."""
+    """Return a unique key with the types and SQL that compute its values. Raises errors.Error.
+
+    If the table is being altered, `connection` must see it.
+    """
     if not (key.expressions or key.condition):
         return BoundUniqueKey(key, key_of(gateway, table, key.columns))
     with gateway.internal_connection(about_rows=False) as own:

@@ -139,7 +139,7 @@ class ScanWorkspace:
         return self._finder.participant(table).gather(table, scans, self._connection, name, copies=is_kept)
 
     def rows(self, query: str) -> list[tuple[Any, ...]]:
-        """Run a query over such relations, and return its rows. Raises errors.Error."""
+        """Run a query on the workspace's connection, and return its rows. Raises errors.Error."""
         return duck.rows(self._connection, query)
 
 

@@ -32,7 +32,7 @@ class Located:
 
 
 def maps_of(gateway: Gateway, unique: BoundUniqueKey) -> tuple[MappedKey, list[TableMaps]] | None:
-    """Return a key with the maps of each shard of its table, if all have one for it."""
+    """Return a unique key's `MappedKey` and the key maps of each shard, or None unless every shard maps it."""
     table = unique.key.table
     if gateway.catalog.tables.get(table.key) is not table:
         return None
@@ -59,6 +59,7 @@ def shards_with(gateway: Gateway, unique: BoundUniqueKey, values: Collection[Val
 
 
 def _hashes(unique: BoundUniqueKey, key: MappedKey, values: Collection[Value], connect: Connect) -> Words:
+    """Return the key map hashes of these values, computed in Python if possible and otherwise by DuckDB."""
     import numpy as np
 
     if is_computable(key, connect):
@@ -81,7 +82,10 @@ def _has_live_row(shard: KeyMaps, maps: TableMaps, key: MappedKey, hashes: Words
 
 
 def locate(gateway: Gateway, table: Table, key: UniqueKey, given: Sequence[Sequence[Any]]) -> Located | None:
-    """Run `shards_with` on Python values for a reader, which holds no locks. Return None if the shards are unknown."""
+    """Return the shards that may have these values of a unique key, or None if that is unknown.
+
+    This is for a reader that holds no locks, and so must check `still_holds` after reading.
+    """
     if gateway.catalog.tables.get(table.key) is not table:
         return None
     unique, changes = gateway.shared(EnforcedKeys).of(table).unique(key), gateway.versions.changes

@@ -69,6 +69,7 @@ def unmapped_rows(gateway: Gateway, table: Table) -> int | None:
 
 
 def _duplicates(unique: BoundUniqueKey) -> Verification:
+    """Build the verification that counts the rows which share a value of a unique key."""
     key, table = unique.key, view_name(unique.key.table)
     # Grouping by a hash first needs the same memory for each row, however long the key is.
     hashed = f"system.main.hash({', '.join(key.compared)})"
@@ -90,6 +91,7 @@ def _duplicates(unique: BoundUniqueKey) -> Verification:
 
 
 def _orphans(link: BoundForeignKey) -> Verification:
+    """Build the verification that counts the child rows of a foreign key that have no parent."""
     child, parent = link.child, link.parent
     children = f"SELECT {numbered(child.compared)}, {_shown(child)} AS shown FROM {view_name(child.table)}"
     parents = f"SELECT {numbered(parent.compared)} FROM {view_name(parent.table)}"
@@ -102,8 +104,10 @@ def _orphans(link: BoundForeignKey) -> Verification:
 
 
 def _shown(key: Key) -> str:
+    """Return SQL that formats a row's key value as comma-separated text."""
     return " || ', ' || ".join(key.texts)
 
 
 def _parts(key: Key) -> str:
+    """Return a key's column names or expressions as one text for display."""
     return listed_parts([column or part for column, part in zip(key.columns, key.parts, strict=True)])

@@ -49,6 +49,7 @@ def annotate_violation(gateway: Gateway, sql: str, error: IntegrityError) -> Non
 
 
 def _detail(key: Constraint, message: str) -> str | None:
+    """Convert DuckDB's duplicate key message to PostgreSQL's DETAIL line, or return None if it does not match."""
     if (found := _DUPLICATE.match(message)) is not None and (pairs := _pairs(key, found[1])) is not None:
         named = zip(key.columns, pairs.groups()[::2], strict=True)
         parts = [part if column or part.startswith("(") else f"({part})" for column, part in named]

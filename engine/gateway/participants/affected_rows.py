@@ -100,7 +100,7 @@ def of_upsert(sql: str, table: str, conflicts: Conflicts) -> AffectedRows:
 
 
 def everything(table: str) -> AffectedRows:
-    """Return a `AffectedRows` that covers all rows of a table."""
+    """Return an `AffectedRows` that covers all rows of a table."""
     return AffectedRows(table)
 
 

@@ -49,9 +49,10 @@ MOST_LOCKED_ROWS = 1 << 23
 
 
 class LocalBatch:
-    """This is one load, whose transaction holds intention locks on the table. All methods raise errors.Error.
+    """A `LocalBatch` locks and checks the keys of one load, and buffers its rows in the write sets if it can.
 
-    `write` inserts the rows without resolving conflicts. `upsert` is the actual statement if the load is an upsert.
+    Its transaction holds intention locks on the table. `write` inserts the rows without resolving conflicts. `upsert`
+    is the actual statement if the load is an upsert. All methods raise errors.Error.
     """
 
     def __init__(
@@ -101,14 +102,18 @@ class LocalBatch:
         )
 
     def _select(self, shard: str) -> str:
+        """Return a select list of each row's shard, the hashes of its shard key's parts, and its unique keys' hashes.
+        """
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
         return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 
     def _take_selected(self, selected: Iterable[pa.RecordBatch]) -> None:
+        """Record for locking the key hashes that DuckDB has computed with the select list of `_select`."""
         for numbers, *columns in (batch.columns for batch in selected):
             self._take(numbers, columns, map(words_of, columns[len(self._types) :]))
 
     def _take(self, numbers: pa.Array, shard_key: Sequence[pa.Array], unique: Iterable[Words]) -> None:
+        """Count rows, and record their shard key and unique key hashes by shard, unless there are too many to lock."""
         self._rows += len(numbers)
         if not len(numbers) or numbers.null_count or self._rows > MOST_LOCKED_ROWS:
             return  # A row without a shard ends the load.
@@ -214,6 +219,10 @@ class LocalBatch:
             )
 
     def _are_valid(self, pieces: Sequence[tuple[int, pa.RecordBatch]]) -> bool:
+        """Return whether rows may be buffered without DuckDB: they need no default or CHECK, and satisfy NOT NULL.
+
+        A table that is streamed or being resharded never qualifies, nor does an upsert that DuckDB has not run.
+        """
         gateway, table = self._gateway, self._table
         capture = gateway.shared(Captures).of(table)
         if (capture is not None and capture.is_streamed) or gateway.transactions.watches.covers(table.key):
@@ -282,12 +291,14 @@ class _BufferedTables:
         self._known: dict[tuple[str, str], tuple[Table, _Buffered | None]] = {}
 
     def of(self, table: Table) -> _Buffered | None:
+        """Return the cached facts for buffering a table's loads, or None if only DuckDB can check its rows."""
         known = self._known.get(table.key)
         if known is None or known[0] is not table:
             known = self._known[table.key] = table, self._read(table)
         return known[1]
 
     def _read(self, table: Table) -> _Buffered | None:
+        """Read a table's NOT NULL and default columns. Return None if it has a CHECK, generated or state column."""
         described = described_columns(self._gateway, table)
         with self._gateway.internal_connection(about_rows=False) as connection:
             if described.generated or described.like or "CHECK(" in (text_of(connection, table) or ""):

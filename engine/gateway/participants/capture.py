@@ -41,7 +41,7 @@ class Captures:
         self._known: tuple[object, dict[tuple[str, str], Capture | None]] = (None, {})
 
     def of(self, table: Table) -> Capture | None:
-        """Return the cached result of `capture_of` for the current catalog."""
+        """Return how a table's changes are captured for subscribers and incremental views, or None if they are not."""
         catalog, (seen, known) = self._gateway.catalog, self._known
         if seen is not catalog:
             self._known = _, known = catalog, {}
@@ -101,6 +101,7 @@ class ShardCapture:
                 yield delta, arrow_rows([batch.select(positions) for batch in chunk])
 
     def _chunks(self, columns: Sequence[Column]) -> Iterator[Rows]:
+        """Yield these columns of the statement's changed rows, with their weights, in chunks encoded for the WAL."""
         types = [one.type for one in columns]
         return logged_rows(self._writer.connection, self.changes.query(columns), types, is_open=True)
 

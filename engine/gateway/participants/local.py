@@ -60,7 +60,10 @@ _SORT_SHARE = 16
 
 
 class LocalParticipant:
-    """This implements `Participant`. `altering` has the writers of uncommitted DDL by placement, which scans use."""
+    """A `LocalParticipant` locks, writes and scans this process's shard files for one session.
+
+    `altering` has the writers of uncommitted DDL by placement, which scans use.
+    """
 
     def __init__(
         self,
@@ -76,6 +79,7 @@ class LocalParticipant:
 
     @contextmanager
     def writing(self, targets: Sequence[LockedRows]) -> Iterator[None]:
+        """Lock a write's target rows before the block. A batch load takes only intention locks on its table."""
         own = self._transactions
         if targets and targets[0].is_batch:
             own.shared.check_accepts_writes(own.open())
@@ -88,16 +92,19 @@ class LocalParticipant:
         yield
 
     def lock(self, rows: LockedRows, *, shared: bool = False, wait: WaitPolicy = "wait") -> bool:
+        """Lock rows until the transaction ends, and refresh its snapshots. Return False if one was skipped."""
         own = self._transactions
         own.shared.check_accepts_writes(own.open())
         return own.lock([rows], shared=shared, wait=wait)
 
     def unlock(self, rows: LockedRows, *, shared: bool = False) -> None:
+        """Release the row locks of one earlier `lock` call, before the transaction ends."""
         own = self._transactions
         for number, key in rows.places:
             own.shared.unlock(own.open(), rows.table, number, key, shared=shared)
 
     def lock_table(self, table: Table, mode: Mode, wait: WaitPolicy) -> None:
+        """Lock a table on all its shards in this mode until the transaction ends. A standby locks nothing."""
         own = self._transactions
         # On a standby, the lock would block the source's commits, but not its DDL.
         if not own.shared.is_standby():
@@ -110,6 +117,7 @@ class LocalParticipant:
     def lock_values(
         self, table: Table, shards: Collection[int], lock: key_locks.ValueLock, wait: ValueWait = "wait"
     ) -> bool:
+        """Lock values of a unique or foreign key, or for "pass" only wait for them. Return False if one was skipped."""
         del table, shards  # All local shards share one lock table.
         own = self._transactions
         if wait == "pass":
@@ -118,12 +126,14 @@ class LocalParticipant:
         return key_locks.acquire(own.shared, own.open(), lock, own.lock_timeout_s, wait)
 
     def can_evaluate(self, sql: str) -> bool:
+        """Return True for any SQL, since local shards have all of the gateway's functions."""
         del sql
         return True
 
     def execute(
         self, table: Table, shards: Sequence[int], sql: str, parameters: Parameters, *, returning: bool
     ) -> Sequence[Result]:
+        """Run the user's DML on each shard, check local keys, log and capture it, and return one result per shard."""
         results, captures, settings = [], [], self._settings(table, sql, parameters)
         with self._transactions.atomic([table.placements[shard] for shard in shards]) as writers:
             text = with_time_literals(next(iter(writers.values())).connection, sql)
@@ -147,6 +157,10 @@ class LocalParticipant:
         return results
 
     def write(self, write: Write, shard: int, query: str | None) -> Result:
+        """Run a write on one shard over a gateway query's rows, log it with those rows, and check local keys.
+
+        If `query` is None, it runs on no rows, and nothing is logged.
+        """
         connections, number = self._connections, write.table.placements[shard]
         with self._transactions.atomic([number]) as writers:
             writer = writers[number]
@@ -180,11 +194,13 @@ class LocalParticipant:
         return combined("", results)
 
     def prepare_load(self, table: Table) -> None:
+        """Read the settings to log with a load now, before its query occupies the gateway connection."""
         del table
         self._load_settings = self._connections.deviating(self._gateway.settings_version)
 
     @contextmanager
     def loader(self, write: Write, chunk_bytes: int) -> Iterator[Loader]:
+        """Yield a function that writes a stream of Arrow batches to one shard, logs them, and returns their count."""
         table, captures = write.table, list[ShardCapture]()
         statements = [self._statement(write, shard) for shard in range(len(table.placements))]
         operations = [self._operation(write, statement) for statement in statements]
@@ -231,7 +247,10 @@ class LocalParticipant:
         capture: ShardCapture | None,
         operations: Iterator[Operation],
     ) -> int:
-        """Run a load that may meet existing rows. It goes in chunks, since its rows are read more than once."""
+        """Run and log a load's upsert, check local keys, and return the row count.
+
+        It goes in chunks, since its rows are read more than once.
+        """
         count = 0
         for operation in operations:
             if capture:
@@ -259,15 +278,18 @@ class LocalParticipant:
             yield batch
 
     def _capture(self, table: Table, writer: ShardWriter) -> ShardCapture | None:
+        """Start capturing a statement's changes on a shard. Return None during DDL, or if the table is not captured."""
         capture = self._gateway.shared(Captures).of(table) if self._altering is None else None
         return None if capture is None else ShardCapture(self._gateway, table, capture, writer)
 
     def _statement(self, write: Write, shard: int, rows: str = ROWS_NAME) -> ShardStatement:
+        """Build the `ShardStatement` that runs a write on a shard, with its input from the relation `rows`."""
         sql = write.sql(shard, rows)
         given = parameters_in(f"{sql}\n{write.returning}", write.parameters)
         return ShardStatement(self._gateway, write.table, ComposedSql(((sql, None),)), given, write.no_rows)
 
     def _operation(self, write: Write, statement: ShardStatement) -> Callable[[Rows], Operation]:
+        """Return a function that makes the statement's WAL operation for one chunk of input rows."""
         sql = statement.sql
         given = parameters_in(sql, write.parameters)
         return partial(Operation, sql, given, settings=self._settings(write.table, sql, given))
@@ -282,12 +304,15 @@ class LocalParticipant:
         return found
 
     def placement(self, table: Table) -> None:
+        """Return None, since a load into local shards needs no extra column with a group's shard numbers."""
         del table
 
     def with_rowid(self, table: Table, shard: int) -> str:
+        """Return the qualified name of the table on a shard, whose own `rowid` numbers its rows."""
         return shard_table(table, shard)
 
     def numbered(self, table: Table, shards: Sequence[int]) -> str:
+        """Return a query for these shards' rows, with their shard, row number and table-wide `rowid` in front."""
         columns = ", ".join(quote_identifier(column.name) for column in table.columns)
         branches = []
         for shard in shards:
@@ -298,16 +323,19 @@ class LocalParticipant:
 
     @contextmanager
     def reading(self, query: ComposedSql, parameters: Parameters, names: str) -> Iterator[ComposedSql]:
+        """Yield the query unchanged, while the gateway has a consistent snapshot with the transaction's writes."""
         del parameters
         self._transactions.overlay_own_writes(names)
         with self._connections.snapshots.consistent_snapshot():
             yield query
 
     def turn(self, table: Table) -> int:
+        """Return the table's committed row count, which serves as its next round-robin position."""
         with self._gateway.internal_connection() as connection:
             return sum(row_counts(connection, table))
 
     def written(self, table: Table) -> list[int]:
+        """Return the shards on which the transaction has written and holds a write lock on this table."""
         transaction = self._transactions.current
         if transaction is None:
             return []
@@ -324,6 +352,7 @@ class LocalParticipant:
         ]
 
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
+        """Return for each shard the rowid after which the transaction's next inserted rows will begin."""
         written = [shard for shard in self.written(table) if shard in shards and not hides_rowid(table)]
         last: dict[int, int | None] = dict(
             self.scan(table, {one: Scan(f"{one}, system.main.max(rowid)", after=()) for one in written})
@@ -333,6 +362,7 @@ class LocalParticipant:
     def scan(
         self, table: Table, scans: Scans, parameters: Parameters = None, *, flushes: bool = True
     ) -> list[Row]:
+        """Return the rows of these scans, including the transaction's writes, narrowed by key maps if possible."""
         if scans and self._altering is None:
             own, stores = self._transactions, self._transactions.shared.stores
             maps = [stores[table.placements[shard]].key_maps for shard in scans]
@@ -350,6 +380,7 @@ class LocalParticipant:
         return self._scan(table, scans, parameters, flushes=flushes)
 
     def _scan(self, table: Table, scans: Scans, parameters: Parameters, *, flushes: bool) -> list[Row]:
+        """Return the rows of scans as they are: on session connections where needed, and the rest in one query."""
         own, others = self._assign_connections(table, scans, in_snapshot=True, flushes=flushes)
         found = [row for connection, query in own for row in duck.rows(connection, query, parameters)]
         if others:
@@ -358,6 +389,7 @@ class LocalParticipant:
         return found
 
     def stream(self, table: Table, shard: int, scan: Scan) -> Iterator[pa.RecordBatch]:
+        """Yield the rows of one shard's scan as Arrow batches, including the transaction's writes."""
         own, others = self._assign_connections(table, {shard: scan}, in_snapshot=False)
         with self._gateway.internal_connection(about_rows=False) as separate:
             connection, query = own[0] if own else (separate, others[0])
@@ -366,6 +398,10 @@ class LocalParticipant:
     def gather(
         self, table: Table, scans: Scans, connection: duck.Connection, name: str, *, copies: bool
     ) -> str:
+        """Return a relation with the rows of these scans for another connection.
+
+        The rows of written shards are copied into the temporary table `name`, and with `copies` all rows are.
+        """
         own, others = self._assign_connections(table, scans, in_snapshot=False)
         if not own and not copies:
             return f"({_union(others)})"
@@ -419,6 +455,7 @@ class LocalParticipant:
 
 
 def _common_equalities(scans: Scans) -> Equalities:
+    """Return the equality filters that all scans share, or {} if their conditions differ or all read new rows."""
     condition, *others = {scan.condition for scan in scans.values()}
     if others or all(scan.after is not None for scan in scans.values()):
         return {}
@@ -427,6 +464,7 @@ def _common_equalities(scans: Scans) -> Equalities:
 
 
 def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
+    """Return the SELECT for a scan of one shard, limited by rowid to the rows after its mark if it has one."""
     is_new = (
         ""
         if scan.after is None or hides_rowid(table)
@@ -436,6 +474,7 @@ def _scan_sql(table: Table, shard: int, scan: Scan) -> str:
 
 
 def _union(queries: Sequence[str]) -> str:
+    """Combine queries with UNION ALL, each in parentheses."""
     return " UNION ALL ".join(f"({query})" for query in queries)
 
 

@@ -19,7 +19,10 @@ from ..connections.transport import is_transferable
 def logged_rows(
     connection: duck.Connection, query: str, types: Sequence[str], *, is_open: bool, whole: bool = False
 ) -> Iterator[Rows]:
-    """Yield a query's rows like `rows_of`. `is_open` means that the query may read uncommitted data."""
+    """Yield a query's rows in chunks serialized for the WAL, or in one chunk if `whole`.
+
+    `is_open` means that the query may read uncommitted data.
+    """
     columns = describe_query(connection, query) if is_open and not arrow_carries(types) else []
     if not columns or not is_transferable(columns, {}):
         yield from rows_of(connection, query, types, whole=whole)

@@ -22,9 +22,9 @@ def participant_of(
     table: Table | None,
     altering: Mapping[int, ShardWriter] | None = None,
 ) -> Participant:
-    """Return a session's participant for a table, or for a temporary table if `table` is None.
+    """Return the session's remote participant for a distributed table, and a local one for any other.
 
-    `altering` is passed to `LocalParticipant`.
+    `table` is None for a temporary table. `altering` has the writers of uncommitted DDL, which scans then use.
     """
     if table is None or not table.is_distributed:
         if table is not None and connections.transactions.is_remote:

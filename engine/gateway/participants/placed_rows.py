@@ -28,7 +28,7 @@ def shard_sql(table: Table) -> str:
 
 
 def placement_sql(table: Table) -> str:
-    """Return the select list item that computes the extra column for a group's local table."""
+    """Return the select item that computes each row's shard inside a group, or a dummy if the group is faster."""
     if hashed_in_arrow(table.strategy) and any(one.type == "UUID" for one in table.strategy.key):
         return f"CAST(0 AS USMALLINT) AS {quote_identifier(UNPLACED)}"
     return f"CAST({shard_sql(table)} AS USMALLINT) AS {quote_identifier(_column_name(table))}"
@@ -47,6 +47,7 @@ def are_placed(schema: pa.Schema, table: Table, columns: Sequence[str]) -> bool:
 
 
 def _column_name(table: Table) -> str:
+    """Return the name of a load's shard number column, which has a digest of the table's sharding expression."""
     import hashlib  # Imported lazily: it loads OpenSSL.
 
     return f"duckraft shard {hashlib.sha256(shard_sql(table).encode()).hexdigest()[:32]}"

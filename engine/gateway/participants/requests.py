@@ -50,12 +50,15 @@ def encoded(*values: object) -> bytes:
 
 
 def decoded(data: bytes) -> Any:
-    """Deserialize the output of `encoded`."""
+    """Deserialize the bytes of a participant request or response into its values."""
     return read_value(data, 0)[0]
 
 
 def answer(gateway: Gateway, connections: SessionConnections, request: bytes) -> Result:
-    """Carry out a request in the session's open transaction. Raises errors.Error."""
+    """Run a coordinator's encoded lock, scan or metadata call in the open transaction, and return its result.
+
+    Raises errors.Error.
+    """
     call, name, *arguments = decoded(request)
     transactions = connections.transactions
     transactions.check_usable()
@@ -83,16 +86,20 @@ class _Part:
         self._shards = range(len(table.placements))
 
     def lock(self, keys: Sequence[Key] | None, shared: bool, wait: WaitPolicy) -> bool:
+        """Lock the rows with these shard keys in this group, or all rows for None. Return False if one was skipped."""
         return all(self._local.lock(rows, shared=shared, wait=wait) for rows in self._rows(keys))
 
     def unlock(self, keys: Sequence[Key] | None, shared: bool) -> None:
+        """Release the locks that `lock` took on these shard keys, or on all rows for None."""
         for rows in self._rows(keys):
             self._local.unlock(rows, shared=shared)
 
     def lock_table(self, mode: int, wait: WaitPolicy) -> None:
+        """Lock the table on all shards of this group, in the `Mode` with this number."""
         self._local.lock_table(self._table, Mode(mode), wait)
 
     def lock_values(self, lock: _Lock, wait: ValueWait) -> bool:
+        """Lock values of a unique or foreign key in this group. Return False if one was skipped."""
         purpose, table, name, values = lock
         own = ValueLock(Purpose(purpose), table, name, None if values is None else frozenset(values))
         return self._local.lock_values(self._table, self._shards, own, wait)
@@ -107,22 +114,28 @@ class _Part:
         return columns, table.primary_key, [(name, one.text) for one, name in named]
 
     def typed_nulls(self) -> list[tuple[str, str]]:
+        """Return the name of each aggregate state column, with SQL for a NULL of its exact type."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return list(typed_nulls_of(connection, shard_table(self._table, 0)).items())
 
     def placement(self) -> str:
+        """Return the select item with which the coordinator computes each loaded row's shard in this group."""
         return placement_sql(self._table)
 
     def takes_batches(self) -> bool:
+        """Return whether loads into this table can lock their keys instead of the whole table."""
         return takes_batches(self._gateway, self._table)
 
     def mark(self) -> Mark:
+        """Return one rowid per local shard, after which the transaction's next inserted rows will begin."""
         return tuple(mark for (mark,) in self._local.marks(self._table, self._shards).values())
 
     def scan(self, scan: _Scan, parameters: Parameters) -> list[Row]:
+        """Run a scan on this group's shards, and return all its rows, including the transaction's writes."""
         return self._local.scan(self._table, self._scans(Scan(*scan)), parameters)
 
     def stream(self, scan: _Scan) -> Result:
+        """Return a result that streams a scan of this group's shards as Arrow. Without batches it has no columns."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             columns = describe_query(connection, f"SELECT {scan[0]} FROM {shard_table(self._table, 0)}")
         scans = self._scans(Scan(*scan))
@@ -135,6 +148,7 @@ class _Part:
         )
 
     def _scans(self, scan: Scan) -> Scans:
+        """Expand a group's scan to one per local shard, or if it has a mark, to one per written shard."""
         if scan.after is None:
             return dict.fromkeys(self._shards, scan)
         return {
@@ -153,6 +167,7 @@ class _Part:
         ]
 
     def _placement(self, key: Key) -> int | None:
+        """Return the database shard for a canonical lock key, or None if the key does not determine it."""
         strategy = self._table.strategy
         parts = list(zip(types_of(strategy.key), key, strict=True))
         if any(one is not None and kind.is_shared(one) for kind, one in parts):

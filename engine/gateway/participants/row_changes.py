@@ -122,16 +122,18 @@ class RowChanges:
         )
 
     def close(self) -> None:
-        """Drop the copies."""
+        """Drop the temporary tables that hold the copied rows."""
         while self._temporary:
             duck.execute(self._connection, f"DROP TABLE {self._temporary.pop()}")
 
     def _create(self, name: str, query: str) -> None:
+        """Create a temporary table from a query, unless that was done already. `close` drops it."""
         if name not in self._temporary:
             duck.execute(self._connection, f"CREATE OR REPLACE TEMP TABLE {name} AS {query}")
             self._temporary.append(name)
 
     def _reach(self, sql: str) -> affected_rows.AffectedRows:
+        """Return an SQL description of the existing rows that a DML statement may update or delete."""
         if affected_rows.verb_of(sql) != "INSERT":
             return affected_rows.of_change(sql, self._target)
         return (
@@ -141,6 +143,7 @@ class RowChanges:
         )
 
     def _conflicts(self) -> affected_rows.Conflicts:
+        """Return the keys on which an upsert can conflict, with an empty trial table for its input if one can serve."""
         insertable = {one.column.name.lower(): one for one in insertable_columns(self._gateway, self._table)}
         keys = self._gateway.shared(_UniqueKeys).of(self._connection, self._table)
         keyed = {name.lower() for key in keys for name in key}
@@ -161,6 +164,7 @@ class _UniqueKeys:
         self._known: tuple[int, dict[tuple[str, str], list[tuple[str, ...]]]] = (-1, {})
 
     def of(self, connection: duck.Connection, table: Table) -> list[tuple[str, ...]]:
+        """Return the columns of each unique key that DuckDB enforces on a table, cached unless DDL is pending."""
         catalog = self._gateway.catalog
         if catalog.pending is not None:
             return unique_keys(connection, table)
@@ -173,4 +177,5 @@ class _UniqueKeys:
 
 
 def _names(columns: Sequence[Column]) -> list[str]:
+    """Return the quoted names of these columns."""
     return [quote_identifier(one.name) for one in columns]

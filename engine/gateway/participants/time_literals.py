@@ -14,7 +14,7 @@ from ..composed import ComposedSql, composed_of
 
 
 def with_time_literals(connection: duck.Connection, text: str) -> ComposedSql:
-    """Replace such calls with their values in the connection's transaction. Raises errors.Error."""
+    """Replace `now()` and similar calls with their values in the connection's transaction. Raises errors.Error."""
     found = instants(text)
     if not found:
         return ComposedSql(((text, 0),))

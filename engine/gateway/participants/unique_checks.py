@@ -44,7 +44,11 @@ def keys_on_shards(gateway: Gateway, table: Table) -> Sequence[UniqueKey]:
 
 
 def takes_batches(gateway: Gateway, table: Table) -> bool:
-    """Return whether the values of a table's local keys can be read from new rows. A group decides for itself."""
+    """Return whether loads into a table can lock their keys instead of the whole table.
+
+    The values of its local keys must be readable from the new rows. A distributed table passes, since each group
+    decides for itself.
+    """
     if table.is_distributed:
         return True
     generated = described_columns(gateway, table).generated
@@ -156,6 +160,7 @@ def duplicate_error(table: Table, key: UniqueKey, value: Sequence[str]) -> Integ
 
 
 def _in_one_parenthesis(expression: str) -> str:
+    """Strip redundant outer parentheses from a parenthesized expression, leaving one pair."""
     while (reader := Reader(expression)).symbol(1) == "(" and reader.closing(1) == reader.end - 2:
         expression = expression[1:-1].strip()
     return expression

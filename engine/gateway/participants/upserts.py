@@ -101,7 +101,7 @@ def replace_assignments(columns: Sequence[str], key: Sequence[str]) -> str:
 def as_merge(
     gateway: Gateway, table: Table, sql: str, parts: InsertParts, parameters: Parameters
 ) -> tuple[str, Sequence[UniqueKey]]:
-    """Return an upsert as a shard runs it, and the keys whose conflicts it resolves. Raises errors.Error."""
+    """Rewrite an upsert as a MERGE, and return it with the keys whose conflicts it resolves. Raises errors.Error."""
     described = described_columns(gateway, table)
     names = [one.column.name for one in described.insertable]
     keys, resolution = _clauses(table, parts, parts.columns or names)

@@ -134,6 +134,7 @@ class ResultCopy:
             yield from batches
 
     def _made(self, answer: Answer) -> None:
+        """Store the completed answer, and pass it to the callback that caches it."""
         self.answer = answer
         self._keep(answer)
 
@@ -146,5 +147,6 @@ def _bytes_of(rows: Sequence[Row], at: int, kind: str) -> int:
 
 
 def _requested_format(wants: WantsArrow | None, columns: Sequence[Column]) -> bool | tuple[str, ...]:
+    """Return the format that a reader wants: False for Python values, True for Arrow, or a type per column."""
     wished = False if wants is None else wants(columns)
     return wished if isinstance(wished, bool) else tuple(wished)

@@ -58,7 +58,10 @@ class Action:
         return set(finder.rows(child.table, queries, parameters))
 
     def _build_statement(self, rows: Collection[Value] | None) -> tuple[Statement, Parameters]:
-        """Build the statement. `rows` has the shard keys of all affected rows, or is None if they are unknown."""
+        """Build the action's DELETE or UPDATE of the child table, with its parameters.
+
+        `rows` has the shard keys of all affected rows, or is None if they are unknown.
+        """
         child, table = self.link.child, self.link.child.table
         parameters: list[object] = []
         is_few = len(self.values) <= MAX_LISTED_VALUES
@@ -97,7 +100,10 @@ class Action:
         return "", child.among(self.values, parameters), news
 
     def _joined(self, parameters: list[object]) -> tuple[str, str, list[str]]:
-        """Return the same parts as `_listed`, but with the many values as a source relation."""
+        """Return a relation of the old and new keys, its join condition with the child, and SQL for the new values.
+
+        The values are appended to `parameters` as arrays, so that the SQL stays short however many there are.
+        """
         child = self.link.child
         columns: list[str] = []
 

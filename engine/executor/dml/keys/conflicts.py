@@ -150,11 +150,12 @@ def keep_first(connection: duck.Connection, keys: Sequence[Key], rows: str) -> i
 
 
 def _returning(parts: InsertParts) -> str:
+    """Return the INSERT's RETURNING clause, or "" if it has none."""
     return parts.tail[len(parts.on_conflict) :].lstrip()
 
 
 def _key_called(gateway: Gateway, table: Table, name: str) -> Key:
-    """Return the local key of this name. Raises ProgrammingError."""
+    """Return the shard-local primary key or unique constraint of this name. Raises ProgrammingError."""
     found: UniqueKey | Constraint | None = next(
         (one for one in table.local_keys if one.name.lower() == name.lower()), None
     )

@@ -31,9 +31,9 @@ _MOST_READ = 4 * MAX_LISTED_VALUES
 
 
 class Difference:
-    """A `Difference` is created before a statement, notified with `finish` after it, and then queried.
+    """A `Difference` finds the key values that one statement adds to a table and removes from it.
 
-    `stack` collects its cleanups. Raises errors.Error.
+    Create it before the statement, and call `finish` after it. `stack` collects its cleanups. Raises errors.Error.
     """
 
     def __init__(
@@ -113,6 +113,7 @@ class Difference:
         return found if len(found) <= _MOST_READ else None
 
     def _counted(self, key: Key, rows: Iterable[tuple[Any, ...]]) -> Counter[Placed]:
+        """Count the rows for each pair of shard and key value, skipping values that contain NULL."""
         places = [1 + self._texts.index(text) for text in key.texts]
         placed = ((row[0], tuple(row[at] for at in places)) for row in rows)
         return Counter(one for one in placed if None not in one[1])

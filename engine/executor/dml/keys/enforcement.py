@@ -114,6 +114,7 @@ class _Enforcer:
         return result
 
     def _queue_for_added(self, breaks: TableKeys, difference: Difference, rows: int) -> None:
+        """Queue the uniqueness and foreign key checks for the key values that the statement added."""
         only_new = difference.newer is not None
         for unique in breaks.uniques:
             placed = difference.come(unique.key)
@@ -130,6 +131,7 @@ class _Enforcer:
     def _queue_for_removed(
         self, link: BoundForeignKey, change: RowChange, difference: Difference, updates: KeyUpdates
     ) -> None:
+        """Lock the parent keys that the statement removed, and queue a foreign key's actions and check for them."""
         definition, is_tracked = link.definition, link in updates.links
         acts_on_delete = change.deletes and link.acts_on_delete
         gone = difference.gone(link.parent, are_all_wanted=acts_on_delete and not is_tracked)
@@ -148,6 +150,7 @@ class _Enforcer:
         self._work.checks.append(check)
 
     def _act(self, action: Action) -> None:
+        """Run a foreign key action on the child table, if any row references the changed keys."""
         context = self._context
         found = action.statement(self._finder, context.gateway.shared(WriteTargets).of)
         if found is not None:

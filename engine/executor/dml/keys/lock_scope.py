@@ -70,6 +70,10 @@ def lock_with_parents(finder: Finder, target: WriteTarget, links: Sequence[Forei
 def _narrow_insert(
     finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
 ) -> WriteTarget:
+    """Narrow an upsert's target to rows and lock them if possible, or else return the target unchanged.
+
+    In the second case, parent values whose foreign key has an action are locked together with the target.
+    """
     gateway, table, parts = finder.gateway, target.table, statement.insert
     acting = [
         one for one in target.breaks.parents if one.by_value and (one.acts_on_delete or one.acts_on_update)
@@ -117,6 +121,10 @@ def _narrow_upsert(
 def _narrow_modify(
     finder: Finder, target: WriteTarget, statement: Statement, parameters: Parameters
 ) -> WriteTarget:
+    """Lock the rows that an UPDATE or DELETE selects by a global unique key, and narrow its target to them.
+
+    The target of any other statement is returned unchanged.
+    """
     planned = planned_change(finder.gateway, statement, parameters) if target.table.global_keys else None
     if planned is None or planned.by_unique is None or planned.places_rows or not target.table.shard_key:
         return target

@@ -25,6 +25,7 @@ def change_of(statement: Statement) -> RowChange:
 
 
 def _of_insert(parts: InsertParts | None) -> RowChange:
+    """Return the possible effects of an INSERT, including the columns that an upsert may set."""
     if parts is None:
         return RowChange(inserts=True, sets=None)
     if not parts.resolves or parts.ignores:
@@ -38,6 +39,7 @@ def _of_insert(parts: InsertParts | None) -> RowChange:
 
 
 def _of_change(change: DmlParts | None) -> RowChange:
+    """Return the possible effects of an UPDATE or MERGE, or all effects if it could not be parsed."""
     if change is None:
         return RowChange(inserts=True, deletes=True, sets=None)
     actions = {clause.action for clause in change.clauses}

@@ -53,6 +53,7 @@ class StatementCompiler(Compiler):
         return term.evaluate, term.type
 
     def _term(self, node: exp.Expr) -> Term:
+        """Compile any expression, passing all but variables and the kinds in `_NODES` to the base compiler."""
         if self._variables and (variable := self._variable(node)) is not None:
             return variable
         compile_node = _NODES.get(type(node))
@@ -93,6 +94,7 @@ class StatementCompiler(Compiler):
         return [(self._passed(term, kind) if term.type else term).evaluate for term in terms], kind
 
     def _function(self, node: exp.Expr) -> Term:
+        """Compile a function call, with special handling for `if`, `error` and the functions that take a lambda."""
         match _function_name(node), node.expressions:
             case "if", [condition, *results] if len(results) == 2:
                 return self._choice([self.condition(condition)], results)
@@ -110,6 +112,7 @@ class StatementCompiler(Compiler):
         return self._call(node, _function_name(node), node.expressions)
 
     def _call(self, node: exp.Expr, name: str, operands: Sequence[exp.Expr]) -> Term:
+        """Compile a call of the first overload in `SIGNATURES` that fits the operands, or raise UnsupportedError."""
         overloads = SIGNATURES.get(name, [])
         if (
             name == "json_extract"
@@ -125,6 +128,7 @@ class StatementCompiler(Compiler):
         raise self._unsupported(node)
 
     def _arrow(self, node: exp.Expr) -> Term:
+        """Compile the JSON operator `->` or `->>` as a call of its extraction function."""
         is_text = isinstance(node, exp.JSONExtractScalar)
         if not (is_text or _is_delimited(node)):
             raise self._unsupported(node)
@@ -133,6 +137,7 @@ class StatementCompiler(Compiler):
         )
 
     def _case(self, node: exp.Expr) -> Term:
+        """Compile a CASE expression. Its subject, if it has one, must be a VARCHAR."""
         branches = node.args["ifs"]
         results = [*(one.args["true"] for one in branches), node.args.get("default") or exp.Null()]
         if node.this is None:
@@ -159,22 +164,26 @@ class StatementCompiler(Compiler):
         return Term(evaluate, kind)
 
     def _first_value(self, node: exp.Expr) -> Term:
+        """Compile COALESCE. `COALESCE(x, error(…))` falls back to DuckDB when x is NULL."""
         if [*map(_function_name, node.expressions)] != ["error"]:
             return super()._term(node)
         (value, _), kind = self._alike([node.this, *node.expressions])
         return Term(lambda arguments, row: checked(one := value(arguments, row), one is not None), kind)
 
     def _is_distinct(self, node: exp.Expr) -> Term:
+        """Compile IS DISTINCT FROM or IS NOT DISTINCT FROM."""
         left, right = (term.evaluate for term in self._unified(node.this, node.expression))
         compare = eq if isinstance(node, exp.NullSafeEQ) else ne
         return Term(lambda arguments, row: compare(left(arguments, row), right(arguments, row)), "BOOLEAN")
 
     def _try_cast(self, node: Any) -> Term:
+        """Compile a TRY_CAST of JSON text to DOUBLE. Any other raises UnsupportedError."""
         if not node.to.is_type("double"):
             raise self._unsupported(node)
         return unary(_json_number, self._passed(self._typed(node.this), "VARCHAR"), "DOUBLE")
 
     def _iteration(self, name: str, values: exp.Expr, function: exp.Expr, initial: Term) -> Term:
+        """Compile `list_transform`, `list_filter` or `list_reduce` into a bounded loop over the list."""
         source, outer = self._typed(values), self._variables
         if source.type is None or not source.type.endswith("[]"):
             raise self._unsupported(values)
@@ -203,6 +212,7 @@ class StatementCompiler(Compiler):
         return Term(evaluate, kind)
 
     def _lambda(self, node: exp.Expr, kinds: Sequence[str]) -> Term:
+        """Compile the body of a lambda whose parameters have the types `kinds`."""
         names, outer = [folded(one.name) for one in node.expressions], self._variables
         is_ambiguous = any(name in column for name in names for column in self.columns)
         if not isinstance(node, exp.Lambda) or len(names) != len(kinds) or is_ambiguous:
@@ -213,6 +223,7 @@ class StatementCompiler(Compiler):
         return body
 
     def _variable(self, node: exp.Expr) -> Term | None:
+        """Compile a reference to a lambda's variable, or return None if the node is not one."""
         names = [name for name, _ in reversed(self._variables)]
         if not isinstance(node, exp.Identifier) or folded(node.name) not in names:
             return None
@@ -220,10 +231,12 @@ class StatementCompiler(Compiler):
         return Term(lambda _, row: row[at], self._variables[at][1])
 
     def _list(self, node: exp.Expr) -> Term:
+        """Compile a list literal, whose elements must have the same type."""
         values, kind = self._alike(node.expressions)
         return Term(lambda arguments, row: [value(arguments, row) for value in values], f"{kind}[]")
 
     def _struct(self, node: exp.Expr) -> Term:
+        """Compile a struct literal into a term that evaluates to the tuple of its fields."""
         if not all(isinstance(one, exp.PropertyEQ) for one in node.expressions):
             raise self._unsupported(node)
         fields = {self._name(one.this): self._typed(one.expression) for one in node.expressions}
@@ -237,12 +250,14 @@ class StatementCompiler(Compiler):
         )
 
     def _field(self, node: exp.Expr, struct: Term, name: str) -> Term:
+        """Compile the access to a struct's field. Raises UnsupportedError if it is unknown."""
         fields = json.loads(struct.type) if struct.type and struct.type.endswith("}") else {}
         if not fields.get(name):
             raise self._unsupported(node)
         return unary(itemgetter([*fields].index(name)), struct, fields[name])
 
     def _subscript(self, node: exp.Expr) -> Term:
+        """Compile `x[…]`: a string slice in `_SLICES`, a list's first element, or a numbered struct field."""
         term, index = self._typed(node.this), ",".join(map(self.written, node.expressions))
         if term.type == "VARCHAR" and index in _SLICES:
             return unary(itemgetter(_SLICES[index]), term, "VARCHAR")
@@ -251,6 +266,7 @@ class StatementCompiler(Compiler):
         return self._field(node, term, index if index.isdigit() else "")
 
     def _literal_text(self, node: exp.Expr) -> str:
+        """Return the quoted string literal that a marker node stands for, or "" for any other node."""
         return (
             self._written.get(f"'{node.name}'", "") if isinstance(node, exp.Literal | exp.Identifier) else ""
         )
@@ -263,11 +279,13 @@ class StatementCompiler(Compiler):
 
 
 def _function_name(node: exp.Expr) -> str:
+    """Return the lowercase name of the function that a node calls, or "" unless it is a marked call."""
     is_call = isinstance(node, exp.Anonymous) and node.name.startswith(CALL_PREFIX)
     return node.name.removeprefix(CALL_PREFIX).lower() if is_call else ""
 
 
 def _fits(term: Term, parameter: str) -> bool:
+    """Return whether a term's type is acceptable for a parameter of a `Signature`."""
     if term.type == _PARAMETER:
         return parameter in PARAMETER_CHECKS
     if parameter == "list":
@@ -276,6 +294,10 @@ def _fits(term: Term, parameter: str) -> bool:
 
 
 def _applied(signature: Signature, terms: Sequence[Term]) -> Term:
+    """Return a term that calls a signature's function on the operands.
+
+    A NULL operand gives NULL if the function is strict, and otherwise falls back to DuckDB.
+    """
     _, kind, function, is_strict = signature
     if is_strict and len(terms) <= 2:
         return binary(function, terms, kind) if terms[1:] else unary(function, terms[0], kind)
@@ -298,10 +320,12 @@ def _is_delimited(arrow: exp.Expr) -> bool:
 
 
 def _json_number(text: str) -> Any:
+    """Convert the JSON text of a number to a float, or return None for any other JSON value."""
     return None if text.startswith(('"', "[", "{")) or text in ("true", "false", "null") else double_of(text)
 
 
 def _decline(_arguments: Arguments, _row: Row) -> Any:
+    """Raise UnsupportedError, so that a statement which reaches this branch falls back to DuckDB."""
     raise UnsupportedError("only DuckDB can evaluate this branch")
 
 

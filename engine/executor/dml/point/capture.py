@@ -41,7 +41,10 @@ class PointCapture:
         new: Row | None,
         changed: Collection[int] | None,
     ) -> None:
-        """Capture a write to shard `number`. `changed` has the positions that an update sets."""
+        """Record a write's old and new row in the write sets, for change streams and incremental views.
+
+        `number` is the written shard, and `changed` has the positions that an update sets.
+        """
         rows = [(weight, row) for weight, row in ((-1, old), (1, new)) if row is not None]
         if self._streamed:
             values = [(weight, *map(row.__getitem__, self._streamed)) for weight, row in rows]
@@ -57,5 +60,6 @@ class PointCapture:
 
 
 def _layout(delta: Table) -> RowLayout:
+    """Return the keyless `RowLayout` with which rows are appended to a delta table."""
     fields = tuple((quote_identifier(one.name), type_name(one.type)) for one in delta.columns)
     return RowLayout(delta.key, user_table(delta), fields, (), "false")

@@ -136,7 +136,10 @@ def compile_shape(
 
 
 def _after_constants(constants: Sequence[Evaluate], value: Evaluate, arguments: Arguments, row: Row) -> Any:
-    """Check the constants with the first value of the key, which every execution evaluates."""
+    """Evaluate all constants, so that an invalid one raises, and then return the result of `value`.
+
+    This wraps the first value of the key, which every execution evaluates.
+    """
     for constant in constants:
         constant(arguments, row)
     return value(arguments, row)
@@ -150,6 +153,7 @@ def _require(node: object, kind: type[exp.Expr], *parts: str) -> exp.Expr:
 
 
 def _insert(plan: PointPlan, compiler: Compiler, listed: Sequence[exp.Expr] | None, values: exp.Expr) -> None:
+    """Compile the rows of a VALUES list into `plan.rows`, with defaults for omitted columns."""
     table = plan.table
     names = (
         [folded(_require(one, exp.Identifier, "this", "quoted").name) for one in listed]
@@ -188,6 +192,7 @@ def _value(plan: PointPlan, compiler: Compiler, at: int, node: exp.Expr | None) 
 
 
 def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> None:
+    """Compile an ON CONFLICT clause on the primary key into the plan's filters and assignments."""
     if node is None:
         return
     _require(node, exp.OnConflict, "action", "conflict_keys", "expressions", "where")
@@ -201,11 +206,13 @@ def _conflict(plan: PointPlan, compiler: Compiler, node: exp.Expr | None) -> Non
 
 
 def _conditions(node: exp.Expr) -> list[exp.Expr]:
+    """Return the conjuncts of a node's WHERE clause, or none if it has no such clause."""
     where = node.args.get("where")
     return conjuncts(where and where.this)
 
 
 def _where(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> None:
+    """Compile WHERE into the plan's key and filters. Raises UnsupportedError unless it gives the whole primary key."""
     width, key = len(plan.table.layout.key), dict[int, Evaluate]()
     for condition in _conditions(root):
         sides = sorted(condition.iter_expressions(), key=lambda side: not isinstance(side, exp.Column))
@@ -249,6 +256,7 @@ def _key_values(compiler: Compiler, condition: exp.Expr, kind: str) -> Values:
 
 
 def _aggregates(plan: PointPlan, compiler: Compiler, root: exp.Expr, describe: Describe) -> None:
+    """Compile a select list of aggregates into the plan, asking DuckDB for the result's names and types."""
     if any(item.alias.isdigit() for item in root.expressions):  # The alias may be a literal's marker.
         raise UnsupportedError("an alias is a string")
     plan.row_set.aggregates = [aggregate_of(compiler, item.unalias()) for item in root.expressions]
@@ -279,6 +287,7 @@ def _order_and_limit(plan: PointPlan, compiler: Compiler, root: exp.Expr) -> Non
 
 
 def _assignments(plan: PointPlan, compiler: Compiler, node: exp.Expr) -> None:
+    """Compile a SET list into `plan.assigned`. Raises UnsupportedError if it sets a primary key column."""
     for assignment in node.expressions:
         at, _ = compiler.column(_require(assignment, exp.EQ, "this", "expression").this)
         if at < len(plan.table.layout.key):
@@ -299,6 +308,7 @@ def _column_name(describe: Describe, sql: str, table: str, number: int) -> str:
 
 
 def _computed(plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name: Callable[[], str]) -> None:
+    """Compile a result expression that is not a plain column, and append it to the plan's output."""
     used = set(compiler.used)
     value, kind = compiler.output(item.unalias())
     if not item.alias:
@@ -312,6 +322,7 @@ def _computed(plan: PointPlan, compiler: StatementCompiler, item: exp.Expr, name
 
 
 def _output(plan: PointPlan, compiler: StatementCompiler, root: exp.Expr, name: Callable[[int], str]) -> None:
+    """Compile the select list or RETURNING clause into the plan's result columns, expanding `*`."""
     listed = root if isinstance(root, exp.Select) else root.args.get("returning")
     for number, item in enumerate(listed.expressions if listed else ()):
         if item.alias.isdigit():  # The alias may be a literal's marker.

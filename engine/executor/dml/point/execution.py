@@ -152,7 +152,10 @@ def accept(context: Context, sql: str, *, draws_keys: bool = False) -> None:
 
 
 def accept_query(context: Context, sql: str) -> None:
-    """Call `accept` for a planned query if it looks like a candidate. Other queries would only evict candidates."""
+    """Let a query's shape take the fast path from now on, if it looks like a multi-key or JSON lookup.
+
+    Other queries would only evict candidates.
+    """
     if len(sql) <= LONGEST_SHAPE and _KEY_SET_OR_JSON.search(sql) and not _MORE_THAN_ROWS.search(sql):
         accept(context, sql)
 
@@ -211,6 +214,7 @@ def _obstacle(context: Context, plan: PointPlan, sql: str) -> str:
 
 
 def _needs_arrow(context: Context, plan: PointPlan, sql: str) -> bool:
+    """Return whether the session wants these result columns as Arrow or text from DuckDB."""
     if plan.verb != "SELECT":
         returned = context.wants_returned
         return (
@@ -228,9 +232,11 @@ class _Unread(list[Row]):
     """This `RowSource` makes rows appear unread, so that DuckDB reruns the query if the client asks for Arrow."""
 
     def fetchall(self) -> list[Row]:
+        """Remove and return all remaining rows."""
         return self.fetchmany(len(self))
 
     def fetchmany(self, size: int) -> list[Row]:
+        """Remove and return the next `size` rows."""
         rows = self[:size]
         del self[:size]
         return rows
@@ -254,6 +260,7 @@ class _Execution:
         self._is_list = False
 
     def select(self, arguments: list[Any]) -> Result:
+        """Answer a SELECT by primary key from the write sets, memtables and row caches."""
         plan, transaction = self._plan, self._transactions.current
         arguments.append(time.time())
         key = tuple([value(arguments, ()) for value in plan.rows[0]])
@@ -293,6 +300,7 @@ class _Execution:
         return Result(plan.columns, "SELECT", rows=rows, kept_rows=len(rows))
 
     def _read_one(self, transaction: Transaction | None, number: int, key: Key) -> Row | None:
+        """Return the row for a primary key, or None, after waiting for any commit that is being applied."""
         if not (gate := self._transactions.shared.gate).quiet:
             self._before_waiting()
             with gate.snapshot(()):  # The session may have seen that commit on another shard.
@@ -349,11 +357,13 @@ class _Execution:
             caches[number].load(self._plan.table.layout, key, expects_neighbors=len(missed) > len(pages))
 
     def _limit_cache(self, number: int) -> None:
+        """Set the size limit of a shard's row cache to its share of `memory_limit`."""
         most_bytes, stores = _CACHE_SHARE * _CACHE_BYTES_MAX, self._transactions.shared.stores
         memory_bytes = min(limit_bytes(self._context.connections) or most_bytes, most_bytes)
         stores[number].memtable.cache.limit_bytes = memory_bytes // _CACHE_SHARE // max(1, len(stores) - 1)
 
     def write(self, bindings: Sequence[list[Any]], sql: str, parameters: Parameters) -> Result:
+        """Lock the rows of a point write and put it in the write sets, committing if no transaction is open."""
         plan, transactions = self._plan, self._transactions
         is_own = transactions.current is None
         with transactions.changing(sql) as transaction:
@@ -370,7 +380,10 @@ class _Execution:
         return self._result(rows)
 
     def write_when_locked(self, arguments: list[Any], uses: Uses) -> Task[Result | None]:
-        """Call `try_write`, waiting for keys that other transactions have locked. Only the waits raise errors."""
+        """Run a point write, yielding while another transaction has locked one of its keys.
+
+        It returns None if the write must take the general path. Only the waits raise errors.
+        """
         own, awaited = self._transactions, None
         while True:
             try:
@@ -386,7 +399,7 @@ class _Execution:
                 return None
 
     def try_write(self, arguments: list[Any], uses: Uses) -> Result:
-        """Run a write like `write`, but in the open transaction and without waiting."""
+        """Put a point write in the open transaction's write sets, or raise UnsupportedError rather than wait."""
         transaction = self._transactions.current
         if transaction is None or transaction.writers or transaction.read_only:
             raise UnsupportedError
@@ -402,13 +415,16 @@ class _Execution:
         return self._result(rows)
 
     def _uses(self) -> Uses:
+        """Return the tables that a write to the plan's table must lock against DDL."""
         return reach_of(self._context.gateway, self._plan.table.table.key).uses
 
     def _before_waiting(self) -> None:
+        """Raise UnsupportedError if this execution is not allowed to block."""
         if not self._waits:
             raise UnsupportedError
 
     def _put(self, transaction: Transaction, writes: list[_Write]) -> None:
+        """Add writes to the transaction's write sets, and to the table's change capture if it has one."""
         table = self._plan.table
         for number, key, old, new, changed in writes:
             transaction.write_set(number).put(table.layout, key, old, new, changed)
@@ -416,6 +432,7 @@ class _Execution:
                 table.capture.put(transaction, number, old, new, changed)
 
     def _result(self, rows: list[Row]) -> Result:
+        """Build a write's result, with its command tag and RETURNING rows, and record that it took the fast path."""
         plan = self._plan
         self._context.execution.was_known = self._context.execution.is_point = True
         tag = f"{'INSERT 0' if plan.verb == 'INSERT' else plan.verb} {len(rows)}"
@@ -479,6 +496,7 @@ class _Execution:
         return all(results)
 
     def _nulls(self) -> Row:
+        """Return a row of the table in which every column is NULL."""
         return (None,) * len(self._plan.table.columns)
 
     def _lock(self, rows: Sequence[Row], sql: str, parameters: Parameters) -> list[PinnedKey]:

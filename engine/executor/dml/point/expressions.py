@@ -114,9 +114,11 @@ class Compiler:
         return sql
 
     def _unsupported(self, node: exp.Expr) -> UnsupportedError:
+        """Return the UnsupportedError which says that only DuckDB can evaluate this expression."""
         return UnsupportedError(f"only DuckDB can evaluate {self.written(node)}")
 
     def _term(self, node: exp.Expr) -> Term:
+        """Compile any expression with the handler for its node type, or raise UnsupportedError."""
         compile_node = _NODES.get(type(node))
         extra = {name for name, value in node.args.items() if value} - _PLAIN_PARTS
         if compile_node is None or extra:
@@ -124,10 +126,12 @@ class Compiler:
         return compile_node(self, node)
 
     def _column(self, node: exp.Expr) -> Term:
+        """Compile a column reference into a term that reads its position in the row."""
         at, kind = self.column(node)
         return Term(lambda _, row: row[at], kind)
 
     def _literal(self, node: exp.Expr) -> Term:
+        """Compile a literal into a read of its argument slot, or into a constant if there are no slots."""
         if self._slots is None:
             return _constant(node.name if node.is_string else literal_value(node.name))
         if node.name not in self._slots:
@@ -136,16 +140,19 @@ class Compiler:
         return _argument(at)
 
     def _parameter(self, node: exp.Expr) -> Term:
+        """Compile `$n` into a read of that argument. Raises UnsupportedError for a named parameter."""
         if not node.name.isdigit():
             raise UnsupportedError("it has named parameters")
         return _argument(int(node.name) - 1)
 
     def _now(self, node: exp.Expr) -> Term:
+        """Compile `now()` or CURRENT_TIMESTAMP into the statement's time. Other calls raise UnsupportedError."""
         if str(node.this or "now").lower() != "now" or node.expressions:
             raise self._unsupported(node)
         return Term(lambda arguments, _: datetime.fromtimestamp(arguments[-1], UTC), "TIMESTAMPTZ")
 
     def _cast(self, term: Term, kind: str) -> Term:
+        """Return a term cast to the type `kind`. Raises UnsupportedError if only DuckDB can do that cast."""
         if term.type == kind:
             return term
         if (term.type, kind) == ("TIMESTAMPTZ", "TIMESTAMP"):
@@ -158,6 +165,7 @@ class Compiler:
         return self._converted(cast, term, kind)
 
     def _converted(self, convert: Callable[[Any], Any], term: Term, kind: str) -> Term:
+        """Apply `convert` to a term. In lazy code, a constant's conversion is also registered to run always."""
         converted = unary(convert, term, kind)
         if self.is_lazy and term.is_constant:
             if self.constants and self.constants[-1] is term.evaluate:
@@ -166,6 +174,7 @@ class Compiler:
         return converted
 
     def _unified(self, *nodes: exp.Expr) -> list[Term]:
+        """Compile the operands of a comparison, and cast them to their common type."""
         for node in nodes:
             if isinstance(
                 node, exp.Predicate | exp.Not
@@ -177,29 +186,35 @@ class Compiler:
         return [self._operand(term, _common_type(terms)) for term in terms]
 
     def _operand(self, term: Term, kind: str) -> Term:
+        """Cast an operand to the common type, rejecting a literal or parameter that exceeds a DECIMAL's scale."""
         if term.type is None and kind.startswith("DECIMAL"):
             term = unary(partial(_within_scale, decimal_size(kind)[1]), term, None)
         return self._cast(term, kind)
 
     def _boolean(self, node: exp.Expr) -> Term:
+        """Compile an expression, and raise UnsupportedError unless its type is BOOLEAN."""
         if (term := self._term(node)).type != "BOOLEAN":
             raise self._unsupported(node)
         return term
 
     def _comparison(self, node: Any) -> Term:
+        """Compile `=`, `<>`, `<`, `<=`, `>` or `>=`, which is NULL if an operand is."""
         return binary(_COMPARISONS[type(node)], self._unified(node.left, node.right), "BOOLEAN")
 
     def _between(self, node: exp.Expr) -> Term:
+        """Compile BETWEEN as the three-valued AND of two comparisons."""
         value, low, high = self._unified(node.this, node.args["low"], node.args["high"])
         return _connected(
             [binary(operator.le, pair, "BOOLEAN") for pair in ((low, value), (value, high))], False
         )
 
     def _in(self, node: exp.Expr) -> Term:
+        """Compile an IN list as the three-valued OR of equalities."""
         value, *listed = self._unified(node.this, *node.expressions)
         return _connected([binary(operator.eq, (value, one), "BOOLEAN") for one in listed], True)
 
     def _is(self, node: exp.Expr) -> Term:
+        """Compile IS NULL, IS TRUE or IS FALSE."""
         if isinstance(node.this, exp.Predicate | exp.Not) or not isinstance(
             node.expression, exp.Null | exp.Boolean
         ):
@@ -212,6 +227,7 @@ class Compiler:
         return Term(lambda arguments, row: value(arguments, row) is wanted, "BOOLEAN")
 
     def _coalesce(self, node: exp.Expr) -> Term:
+        """Compile COALESCE into a term that evaluates all operands and returns the first that is not NULL."""
         nodes = [node.this, *node.expressions]
         terms = [*map(self._term, nodes)]
         if any(term.type != "JSON" for term in terms):
@@ -224,16 +240,19 @@ class Compiler:
         return Term(first, terms[0].type)
 
     def _length(self, node: exp.Expr) -> Term:
+        """Compile `length()` of a VARCHAR, which counts characters."""
         if (term := self._term(node.this)).type != "VARCHAR":
             raise self._unsupported(node)
         return unary(len, term, "BIGINT")
 
     def _negated(self, node: exp.Expr) -> Term:
+        """Compile the minus sign of a numeric literal. Any other negation raises UnsupportedError."""
         if not (isinstance(node.this, exp.Literal) and node.this.is_number):
             raise self._unsupported(node)
         return unary(negated, self._term(node.this), None)
 
     def _arithmetic(self, node: exp.Expr) -> Term:
+        """Compile `+`, `-` or `*` of numbers. A result that overflows their common type falls back to DuckDB."""
         terms = [self._term(node.this), self._term(node.expression)]
         if isinstance(node, exp.Add) and [term.type for term in terms] == ["INTEGER", "UBIGINT"]:
             return binary(operator.add, terms, "HUGEINT")
@@ -255,12 +274,14 @@ def negated(value: Any) -> Any:
 
 
 def _number(value: Any) -> Any:
+    """Return an arithmetic operand unchanged, or raise UnsupportedError if it is a string."""
     if type(value) is str:  # DuckDB may interpret a string as a date.
         raise UnsupportedError("an operand is a string")
     return value
 
 
 def _within_scale(scale: int, value: Any) -> Any:
+    """Return a value unchanged, or raise UnsupportedError if it has more than `scale` decimal places."""
     if type(value) is Decimal and value.is_finite() and -int(value.as_tuple().exponent) > scale:
         raise UnsupportedError("an operand raises the scale, at which another may overflow")
     return value
@@ -290,15 +311,17 @@ def _common_type(terms: Sequence[Term]) -> str:
 
 
 def _argument(at: int) -> Term:
+    """Return an untyped term that reads the statement's argument at this position."""
     return Term(lambda arguments, _: arguments[at], None, at, is_constant=True)
 
 
 def _constant(value: Any, kind: str | None = None) -> Term:
+    """Return a term that always evaluates to `value`."""
     return Term(lambda _arguments, _row: value, kind)
 
 
 def unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
-    """Apply a function to one operand unless that is NULL."""
+    """Return a term that applies a function to one operand, and is NULL if the operand is."""
     if (at := term.slot) is not None:
         return Term(
             lambda arguments, _: None if arguments[at] is None else function(arguments[at]),
@@ -314,7 +337,7 @@ def unary(function: Callable[[Any], Any], term: Term, kind: str | None) -> Term:
 
 
 def binary(function: Callable[[Any, Any], Any], terms: Sequence[Term], kind: str) -> Term:
-    """Apply a function to two operands unless one is NULL."""
+    """Return a term that applies a function to two operands, and is NULL if either is."""
     first, second = (term.evaluate for term in terms)
 
     def evaluate(arguments: Arguments, row: Row) -> Any:

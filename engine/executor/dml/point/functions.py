@@ -52,19 +52,23 @@ class Signature(NamedTuple):
 
 @lru_cache
 def _pattern(text: str) -> re.Pattern[str]:
+    """Compile a regular expression to match as in DuckDB. Raises UnsupportedError unless it is in `_PATTERNS`."""
     return re.compile(checked(text, text in _PATTERNS).replace("$", r"\Z"), re.ASCII)
 
 
 def _bounded(text: str) -> Any:
+    """Return a text unchanged, or raise UnsupportedError if it is longer than `_LONGEST_TEXT`."""
     return checked(text, len(text) <= _LONGEST_TEXT)
 
 
 def _replace(text: str, old: str, new: str) -> str:
+    """Replace every `old` by `new`. Raises UnsupportedError if `old` is empty or the result may be too long."""
     checked(text, bool(old) and len(text) + text.count(old) * len(new) <= _LONGEST_TEXT)
     return text.replace(old, new)
 
 
 def _regexp_replace(text: str, pattern: re.Pattern[str], replacement: str, is_global: bool = False) -> Any:
+    """Replace the first match of a pattern, or all of them if `is_global`. Raises UnsupportedError."""
     try:
         return _bounded(pattern.sub(replacement, text, 0 if is_global else 1))
     except re.error:
@@ -72,10 +76,12 @@ def _regexp_replace(text: str, pattern: re.Pattern[str], replacement: str, is_gl
 
 
 def _printf(template: str, *values: Any) -> Any:
+    """Format values with a `%` template. Raises UnsupportedError if their number does not match it."""
     return checked(template, template.count("%") == len(values)) % values
 
 
 def _concatenate(left: list[Any], right: list[Any]) -> Any:
+    """Concatenate two lists. Raises UnsupportedError if the result would be too long."""
     return checked(left, len(left) + len(right) <= _LONGEST_TEXT) + right
 
 

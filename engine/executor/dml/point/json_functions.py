@@ -29,11 +29,13 @@ _TYPES = {dict: "OBJECT", list: "ARRAY", str: "VARCHAR", bool: "BOOLEAN", float:
 
 
 def _object(members: list[tuple[str, Any]]) -> Any:
+    """Build a dict from a JSON object's members. Raises UnsupportedError for a duplicate key."""
     found = dict(members)
     return checked(found, len(found) == len(members))
 
 
 def _integer(text: str) -> Any:
+    """Parse a JSON integer. Raises UnsupportedError for `-0`, or a magnitude of 2**63 or more."""
     return checked(value := int(text), abs(value) < 2**63 and text != "-0")
 
 
@@ -60,6 +62,7 @@ def _load(document: str) -> Any:
 
 
 def _dump(value: Any, encoder: json.JSONEncoder = _COMPACT) -> str:
+    """Serialize a value as JSON text. Raises UnsupportedError if DuckDB would write it differently."""
     try:
         text = encoder.encode(value)
     except RecursionError:
@@ -77,6 +80,7 @@ def path_of(path: Any) -> Path:
 
 @lru_cache(256)
 def _steps(path: str) -> Path:
+    """Parse a JSON pointer, a JSONPath or a plain key into steps. Raises UnsupportedError."""
     checked(path, path.isprintable() and sum(map(path.count, "/.[")) <= _MOST_STEPS)
     if _POINTER.fullmatch(path):
         keys = [one.replace("~1", "/").replace("~0", "~") for one in path.split("/")[1:]]
@@ -89,6 +93,7 @@ def _steps(path: str) -> Path:
 
 
 def _find(value: Any, path: Path) -> Any:
+    """Return the value at a path in a parsed document, or `_MISSING` if there is none."""
     for key, index in path:
         if type(value) is dict and key in value:
             value = value[key]
@@ -110,73 +115,76 @@ def _with(value: Any, path: Path, new: Any) -> Any:
 
 
 def extract(document: str, path: Path) -> str | None:
-    """Compute `json_extract` or `->`."""
+    """Return the JSON text at a path, or None if the path is missing, like `json_extract` or `->`."""
     value = _find(_load(document), path)
     return None if value is _MISSING else _dump(value)
 
 
 def extract_string(document: str, path: Path) -> str | None:
-    """Compute `json_extract_string` or `->>`."""
+    """Return the value at a path as unquoted text, or None if it is missing or null, like `->>`."""
     value = _find(_load(document), path)
     return None if value is _MISSING or value is None else value if type(value) is str else _dump(value)
 
 
 def elements(document: str) -> list[str]:
-    """Compute `json_extract` for the path `$[*]`."""
+    """Return the JSON text of each element of an array (the path `$[*]`), or [] for any other document."""
     return [*map(_dump, value)] if type(value := _load(document)) is list else []
 
 
 def members(document: str) -> list[str]:
-    """Compute `json_extract` for the path `$.*`."""
+    """Return the JSON text of each value of an object (the path `$.*`), or [] for any other document."""
     return [*map(_dump, value.values())] if type(value := _load(document)) is dict else []
 
 
 def keys(document: str) -> list[str]:
-    """Compute `json_keys`."""
+    """Return an object's top-level keys, or [] for any other document, like `json_keys`."""
     return [*value] if type(value := _load(document)) is dict else []
 
 
 def type_of(document: str, path: Path = ()) -> str | None:
-    """Compute `json_type`."""
+    """Return the type name of the value at a path, or None if it is missing, like `json_type`."""
     value = _find(_load(document), path)
     return ("BIGINT" if value < 0 else "UBIGINT") if type(value) is int else _TYPES.get(type(value))
 
 
 def exists(document: str, path: Path) -> bool:
-    """Compute `json_exists`."""
+    """Return whether a document has a value at a path, like `json_exists`."""
     return _find(_load(document), path) is not _MISSING
 
 
 def array_length(document: str, path: Path = ()) -> int:
-    """Compute `json_array_length` of an array."""
+    """Return the length of the array at a path. Raises UnsupportedError if no array is there."""
     value = _find(_load(document), path)
     return len(checked(value, type(value) is list))
 
 
 def array(documents: list[str | None]) -> str:
-    """Compute `to_json` of a list of documents."""
+    """Return the text of a JSON array of these documents, like `to_json` of a list."""
     return _dump([None if one is None else _load(one) for one in documents])
 
 
 def normalize(document: str) -> str:
-    """Compute `json_normalize`."""
+    """Return a document as compact text with sorted keys, like `json_normalize`."""
     return _dump(_load(document), _SORTED)
 
 
 def pretty(document: str) -> str:
-    """Compute `json_pretty`."""
+    """Return a document indented by four spaces, like `json_pretty`."""
     return _dump(_load(document), _PRETTY)
 
 
 def set_member(document: str, path: Path, new: str) -> str:
-    """Compute `json_set` for a member of an object that exists."""
+    """Return a document with a member added or replaced, like `json_set`. Its parent object must exist."""
     value = _load(document)
     checked(path, bool(path) and path[-1][0] is not None and type(_find(value, path[:-1])) is dict)
     return _dump(_with(value, path, _load(new)))
 
 
 def replace(document: str, path: Path, new: str | None = None) -> str:
-    """Compute `json_replace`, or without a new value `json_remove`."""
+    """Return a document with the value at a path replaced, or removed if `new` is None.
+
+    A missing path changes nothing, as in `json_replace` and `json_remove`.
+    """
     value, replacement = _load(document), _MISSING if new is None else _load(new)
     is_there = _find(value, checked(path, bool(path))) is not _MISSING
     return _dump(_with(value, path, replacement) if is_there else value)

@@ -94,16 +94,19 @@ class PointPlans:
         return plan
 
     def _describe(self, query: str) -> list[Column]:
+        """Ask DuckDB for the names and types of a query's result columns, without running it."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             return [Column(*row[:2]) for row in duck.rows(connection, f"DESCRIBE {query}")]
 
     def _current(self) -> _CacheEntries:
+        """Return the cache entries, after discarding them if the catalog version has changed."""
         known, version = self._known, self._gateway.catalog.version
         if known.version != version:
             known = self._known = _CacheEntries(version)
         return known
 
     def _table(self, known: _CacheEntries, name: tuple[str, ...]) -> PointTable:
+        """Resolve a name to its cached `PointTable`. Raises UnsupportedError if the fast path cannot use it."""
         table = self._gateway.find_table(name)
         if table is None:
             raise UnsupportedError("it uses no table of this node's shards")

@@ -40,6 +40,7 @@ class Verbatim(DollarParameters):
     INDEX_OFFSET = 0
 
     def to_json_path(self, path: exp.Expr | None) -> exp.Expr | None:
+        """Return the path expression unchanged, instead of parsing it as a JSONPath."""
         return path
 
 

@@ -146,6 +146,7 @@ def scope_of(
 
 
 def _check(columns: tuple[Column, ...], text: str) -> Evaluate:
+    """Compile a CHECK constraint into a function of a row. Raises UnsupportedError if it depends on the time."""
     compiler, root = Compiler(scope_of(columns, "")), parsed(text.removeprefix("CHECK"))
     condition = compiler.condition(root)
     if compiler.is_zoned or root.find(exp.CurrentTimestamp, exp.Anonymous):

@@ -55,6 +55,7 @@ def _rows(text: str, literals: Sequence[str], parameters: Sequence[Any]) -> list
 
 
 def _value(token: str, given: Iterator[Any], written: Iterator[str]) -> Any:
+    """Return the value of a token in a VALUES list: the next parameter, the next literal, or None for NULL."""
     if token == "?":
         return next(given)
     if token[0] in "nN":

@@ -98,6 +98,7 @@ def _parsed(value: Any, form: re.Pattern[str], parse: Callable[[str], Any]) -> A
 
 
 def _integer(low: int, high: int, value: Any) -> Any:
+    """Cast a value to an integer in the range [low, high), or raise UnsupportedError."""
     if type(value) is int and low <= value < high:
         return value
     value = _parsed(value, _WHOLE, int)
@@ -113,6 +114,7 @@ def _digits(value: Any) -> float:
 
 
 def _decimal(limit: int, unit: Decimal, value: Any) -> Any:
+    """Cast a value to a DECIMAL. Raises UnsupportedError if it would overflow or need rounding."""
     value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, Decimal)
     checked(value, _digits(value) <= _DECIMAL_DIGITS and -limit < value < limit)
     scaled = EXACT.plus(EXACT.quantize(value, unit))  # `plus` removes the sign of a zero.
@@ -120,7 +122,7 @@ def _decimal(limit: int, unit: Decimal, value: Any) -> Any:
 
 
 def double_of(value: Any) -> Any:
-    """Cast a value to DOUBLE."""
+    """Cast a value to a finite DOUBLE. Raises UnsupportedError if DuckDB's result might differ."""
     value = Decimal(value) if type(value) is int else _parsed(value, _NUMBER, float)
     if _digits(value) <= _DOUBLE_DIGITS:
         return float(value) + 0.0
@@ -129,7 +131,7 @@ def double_of(value: Any) -> Any:
 
 
 def text_of(value: Any) -> Any:
-    """Cast a value to VARCHAR."""
+    """Return a string as a VARCHAR. Raises UnsupportedError for other types, long texts, NUL or invalid Unicode."""
     try:
         return checked(
             value, type(value) is str and len(value.encode()) <= LONGEST_BYTES and "\0" not in value
@@ -150,6 +152,7 @@ def has_lone_surrogate(document: str) -> bool:
 
 
 def _json(value: Any) -> Any:
+    """Return the text of a JSON value, or raise UnsupportedError unless DuckDB certainly accepts it."""
     if type(value) is not str:
         return json_parameter(value)
     try:
@@ -160,28 +163,33 @@ def _json(value: Any) -> Any:
 
 
 def _boolean(value: Any) -> Any:
+    """Cast a bool, or "t", "true", "f" or "false", to BOOLEAN. Anything else raises UnsupportedError."""
     if type(value) is str:
         value = {"t": True, "true": True, "f": False, "false": False}.get(value)
     return checked(value, type(value) is bool)
 
 
 def _uuid(value: Any) -> Any:
+    """Cast a UUID or its lowercase text to UUID, or raise UnsupportedError."""
     value = _parsed(value, _UUID, UUID)
     return checked(value, type(value) is UUID)
 
 
 def _date(value: Any) -> Any:
+    """Cast a date or its ISO text to DATE, or raise UnsupportedError."""
     value = _parsed(value, _DATE, date.fromisoformat)
     return checked(value, type(value) is date and MINYEAR < value.year < MAXYEAR)
 
 
 def _timestamp(value: Any) -> Any:
+    """Cast a naive datetime or its ISO text to TIMESTAMP, or raise UnsupportedError."""
     value = _parsed(value, _TIMESTAMP, datetime.fromisoformat)
     is_naive = type(value) is datetime and value.tzinfo is None and not value.fold
     return checked(value, is_naive and MINYEAR < value.year < MAXYEAR)
 
 
 def _timestamptz(value: Any) -> Any:
+    """Cast an aware datetime, or ISO text with an offset, to a datetime in UTC, or raise UnsupportedError."""
     value = _parsed(value, _TIMESTAMPTZ, datetime.fromisoformat)
     is_aware = type(value) is datetime and value.utcoffset() is not None
     return checked(value, is_aware and MINYEAR + 1 < value.year < MAXYEAR - 1).astimezone(UTC)
