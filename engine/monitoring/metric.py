@@ -69,6 +69,7 @@ def families(metrics: Sequence[Metric[S]], measured: S) -> list[Family]:
 
 
 def _family(metric: Metric[S], readings: Readings) -> Family:
+    """Build the prometheus-client histogram, counter or gauge family for a metric's readings."""
     from prometheus_client import core  # Imported lazily: only reading metrics needs it.
 
     if metric.kind is MetricKind.HISTOGRAM:
@@ -86,6 +87,7 @@ def _family(metric: Metric[S], readings: Readings) -> Family:
 
 
 def _buckets(stats: StatementStats) -> list[tuple[str, float]]:
+    """Return a latency histogram as Prometheus buckets: (upper bound in seconds, cumulative count)."""
     bounds = [(str(2**doublings / 1e6), stats.within(doublings)) for doublings in _DOUBLINGS]
     return [*bounds, ("+Inf", stats.calls)]
 

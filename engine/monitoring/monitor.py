@@ -99,6 +99,7 @@ class Monitor:
 
     @contextmanager
     def _counted(self) -> Iterator[Tallies]:
+        """Lock the statistics, aggregate the queued executions, and yield the up-to-date tallies."""
         with self._lock:
             self._count()
             yield self._tallies

@@ -63,6 +63,7 @@ class Recorder:
 
 
 def _step(name: str, shard: int, node: str, finished: Cost | None, current: Work | None) -> Step:
+    """Combine the finished and ongoing work on a shard into one progress step: waiting, active or done."""
     if finished is None and current is None:
         return Step(name, (shard,), StepState.WAITING, node, 0)
     rows = (0 if finished is None else finished.rows) + (0 if current is None else current.rows)

@@ -89,6 +89,7 @@ class Samples:
         ]
 
     def _begin(self, at: float) -> _Slot:
+        """Start a new five-second sampling slot at time `at`, make it the current one, and return it."""
         slot = self._slot = _Slot(at, at + _SLOT_S)
         self._slots.append(slot)
         return slot
@@ -115,5 +116,6 @@ def _small(parameters: Parameters) -> Parameters:
 
 
 def _value(value: object) -> object:
+    """Return a parameter value if it is small enough to keep in a sample, and otherwise a placeholder."""
     is_short = isinstance(value, (str, bytes)) and len(value) <= _VALUE_LONGEST
     return value if is_short or isinstance(value, _SMALL) else _LEFT_OUT

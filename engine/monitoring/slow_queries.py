@@ -131,6 +131,7 @@ class SlowQueries:
             self._writer.join(_CLOSE_S)
 
     def _entry(self, one: Execution) -> SlowQuery:
+        """Build the slow query log entry for an execution, with values masked if that is enabled."""
         statement = shape_of(one.statement).statement if self.masks_values else one.statement
         costs = _costs(one)
         shows_parameters = one.parameters is not None and not self.masks_values and is_plain(one.statement)
@@ -158,6 +159,7 @@ class SlowQueries:
         return "\n".join(explain(one.plan, one.statement, self._node_of, costs))[:_LONGEST_TEXT]
 
     def _write(self) -> None:
+        """Write queued entries to the logger and the log file until `close`. This is the writer thread's loop."""
         has_warned = False
         while (entry := self._waiting.get()) is not None:
             log.info("%.0f ms: %s", entry.duration_ms, entry.statement)
@@ -176,6 +178,7 @@ class SlowQueries:
 
 
 def _shape_of(statement: str) -> str:
+    """Return a cheap key for a statement's shape: its fingerprint or, failing that, its truncated text."""
     found = fingerprint(statement[:LONGEST_TEXT])
     return statement[:LONGEST_TEXT] if found is None else found[0]
 

@@ -13,16 +13,19 @@ if TYPE_CHECKING:
 
 
 def _statements(monitor: Monitor) -> Readings:
+    """Yield the number of successful and of failed statements of each kind, as metric readings."""
     for kind, stats in monitor.kinds().items():
         yield (kind, "ok"), stats.calls - stats.errors
         yield (kind, "error"), stats.errors
 
 
 def _errors(monitor: Monitor) -> Readings:
+    """Return the number of failed statements per SQLSTATE, as metric readings."""
     return [((sqlstate,), count) for sqlstate, count in monitor.errors().items()]
 
 
 def _shards(monitor: Monitor) -> Readings:
+    """Return the number of statements that have used each shard, as metric readings."""
     return [((str(shard),), count) for shard, count in sorted(monitor.shards().items())]
 
 

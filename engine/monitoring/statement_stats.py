@@ -40,7 +40,7 @@ class StatementStats:
         self.buckets: dict[int, int] = {}
 
     def add(self, one: Execution) -> None:
-        """Count an execution."""
+        """Add an execution's rows, latency, lock waits and outcome to the statistics."""
         duration_s = one.duration_s
         self.calls += 1
         self.rows += one.rows

@@ -19,44 +19,52 @@ if TYPE_CHECKING:
 
 @cache
 def _process(number: int) -> psutil.Process:
+    """Return the cached psutil handle for a process id."""
     import psutil  # Imported lazily: only reading metrics needs it.
 
     return psutil.Process(number)
 
 
 def _this() -> psutil.Process:
+    """Return the psutil handle for the current process."""
     return _process(os.getpid())  # The process may have forked.
 
 
 def _process_cpu(_: Path | None) -> Readings:
+    """Return the user and system CPU seconds that this process has used."""
     times = _this().cpu_times()
     return [(("user",), times.user), (("system",), times.system)]
 
 
 def _process_io(_: Path | None) -> Readings:
+    """Return the bytes that this process has read from and written to disk."""
     counters = _this().io_counters()
     return [(("read",), counters.read_bytes), (("written",), counters.write_bytes)]
 
 
 def _machine_cpu(_: Path | None) -> Readings:
+    """Return the host's cumulative CPU seconds per mode, such as `user` or `idle`."""
     import psutil
 
     return [((mode,), seconds) for mode, seconds in psutil.cpu_times()._asdict().items()]
 
 
 def _machine_memory(_: Path | None) -> Readings:
+    """Return the host's total physical memory in bytes."""
     import psutil
 
     return unlabeled(psutil.virtual_memory().total)
 
 
 def _available_memory(_: Path | None) -> Readings:
+    """Return the bytes of host memory that are available without swapping."""
     import psutil
 
     return unlabeled(psutil.virtual_memory().available)
 
 
 def _network(_: Path | None) -> Readings:
+    """Return the total bytes that the host has received and sent over the network."""
     import psutil
 
     counters = psutil.net_io_counters()
@@ -66,10 +74,12 @@ def _network(_: Path | None) -> Readings:
 
 
 def _disk_size(directory: Path | None) -> Readings:
+    """Return the capacity in bytes of the data directory's disk, or no reading for an in-memory database."""
     return [] if directory is None else unlabeled(disk_usage(directory).total)
 
 
 def _disk_free(directory: Path | None) -> Readings:
+    """Return the free bytes on the data directory's disk, or no reading for an in-memory database."""
     return [] if directory is None else unlabeled(disk_usage(directory).free)
 
 

@@ -32,7 +32,7 @@ class Tally:
         self._stats: dict[str, StatementStats] = {}
 
     def add(self, shape: Shape, one: Execution) -> None:
-        """Count an execution."""
+        """Add an execution to the statistics of its statement shape."""
         (self._stats.get(shape.fingerprint) or self._new(shape)).add(one)
 
     def merge(self, other: Tally) -> None:
@@ -56,6 +56,7 @@ class Tally:
         return list(copies.stats())
 
     def _new(self, shape: Shape) -> StatementStats:
+        """Create and return empty statistics for a shape. A full tally first merges its cheapest shapes."""
         if len(self._stats) >= self._most:
             self._drop_half()
         stats = self._stats[shape.fingerprint] = StatementStats(shape)
@@ -96,6 +97,7 @@ class _Window:
             tally.merge(part)
 
     def _forget(self, now: float) -> None:
+        """Drop the slices that began before the start of the sliding window."""
         while self._parts and self._parts[0][0] <= now - self._length_s:
             self._parts.popleft()
 
@@ -114,11 +116,12 @@ class Tallies:
         self._clear()
 
     def _clear(self) -> None:
+        """Empty the all-time and windowed statistics per shape, but not those per statement kind."""
         self._all = Tally(MOST_SHAPES)
         self._windows = {name: _Window(length_s) for name, length_s in WINDOWS_S.items()}
 
     def add(self, shape: Shape, one: Execution) -> None:
-        """Count an execution."""
+        """Count an execution in the buffer, which is first merged into the totals if it is five seconds old."""
         if not 0 <= one.finished_at - self._begun_at < _STEP_S:
             self._flush(one.finished_at)
         self._latest.add(shape, one)

@@ -68,6 +68,7 @@ class Traces:
         self._maker.join(_CLOSE_S)
 
     def _make(self) -> None:
+        """Create the spans of queued statements periodically until `close`. This is the background thread's loop."""
         is_closing = False
         while not is_closing:
             is_closing = self._closing.wait(_BATCH_INTERVAL_S)
@@ -75,6 +76,7 @@ class Traces:
                 self._trace(*self._waiting.popleft())
 
     def _trace(self, one: Execution, tail: str, costs: Costs | None) -> None:
+        """Emit the OpenTelemetry span of one finished statement, with its child spans and error status."""
         shape = self._shapes.of(one.statement)
         operation = _OPERATION.search(shape.statement)
         # Invalid SQL may start with any word, and span names must have low cardinality.
@@ -94,6 +96,7 @@ class Traces:
         span.end(_ns(one.finished_at))
 
     def _trace_parts(self, one: Execution, statement: Span, costs: Costs | None) -> None:
+        """Emit a child span for each commit phase and each piece of per-shard work, up to `MOST_PARTS`."""
         context = set_span_in_context(statement, Context())
         for name, shard, (began, ended), cost in islice(_parts(one, costs), MOST_PARTS):
             attributes: dict[str, AttributeValue] = {}
@@ -121,6 +124,7 @@ def _parts(
 
 
 def _attributes(one: Execution) -> dict[str, AttributeValue]:
+    """Return a statement's span attributes: session, user, durations, planner tier, shards and SQLSTATE."""
     found: dict[str, AttributeValue] = {
         "db.system.name": "duckraft",
         "duckraft.session": one.session,
@@ -146,4 +150,5 @@ def _parent(tail: str) -> Context:
 
 
 def _ns(at: float) -> int:
+    """Convert Unix seconds to integer nanoseconds."""
     return int(at * 1e9)

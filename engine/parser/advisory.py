@@ -83,6 +83,7 @@ def parse_advisory(text: str) -> AdvisoryCall | None:
 
 
 def _function_at(lexemes: list[Lexeme], index: int) -> re.Match[str] | None:
+    """Return the regex match for the name of an advisory lock function called at a lexeme, or None."""
     lexeme = lexemes[index]
     if lexeme.kind not in (Kind.WORD, Kind.QUOTED) or lexemes[index + 1].text != "(":
         return None
@@ -117,6 +118,7 @@ def _whole_statement(text: str, lexemes: list[Lexeme], at: int) -> AdvisoryCall 
 
 
 def _action(found: re.Match[str]) -> AdvisoryAction:
+    """Return the action that a matched advisory function name stands for: lock, try, unlock or unlock all."""
     if "unlock" in found[0]:
         return AdvisoryAction.UNLOCK_ALL if found["of"] == "_all" else AdvisoryAction.UNLOCK
     return AdvisoryAction.TRY if found["try"] else AdvisoryAction.LOCK

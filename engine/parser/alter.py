@@ -132,7 +132,10 @@ class Alteration:
 
 @cached_by_text
 def parse_alter(text: str) -> Alteration:
-    """Parse any statement. For objects other than tables and views, only RENAME TO is recognized."""
+    """Parse an ALTER into its target and action. Any other statement gets the action `OTHER`.
+
+    For objects other than tables and views, only RENAME TO is recognized.
+    """
     words = Words(text, _USAGE)
     if not words.take("ALTER") or words.next is None:
         return Alteration(text)
@@ -144,6 +147,7 @@ def parse_alter(text: str) -> Alteration:
 
 
 def _action(words: Words, other: Alteration) -> Alteration:
+    """Parse the action after the name in an ALTER, or return `other` if it is unknown or one of several."""
     for keywords, action in _WITH_ARGUMENTS.items():
         if words.take(*keywords):
             return replace(other, action=action, arguments_at=words.index)
@@ -160,6 +164,7 @@ def _action(words: Words, other: Alteration) -> Alteration:
 
 
 def _duckdb_action(words: Words, other: Alteration) -> Alteration:
+    """Parse an ADD, DROP, RENAME or ALTER COLUMN action, or return `other` for any other verb."""
     verb = words.take_one("ADD", "DROP", "RENAME", "ALTER")
     if verb == "RENAME" and words.next is not None and words.next.upper == "TO":
         return _rename(words, replace(other, action=Action.RENAME))
@@ -177,6 +182,7 @@ def _duckdb_action(words: Words, other: Alteration) -> Alteration:
 
 
 def _add(words: Words, parsed: Alteration) -> Alteration:
+    """Parse the column or table constraint after ALTER TABLE … ADD, including IF NOT EXISTS."""
     is_conditional = words.take("IF", "NOT", "EXISTS")
     parsed = replace(parsed, is_conditional=is_conditional, item=words.lexemes[words.index :])
     if is_table_constraint(parsed.item):
@@ -185,6 +191,7 @@ def _add(words: Words, parsed: Alteration) -> Alteration:
 
 
 def _drop(words: Words, parsed: Alteration) -> Alteration:
+    """Parse `[IF EXISTS] name [RESTRICT | CASCADE]` after DROP COLUMN or DROP CONSTRAINT."""
     is_conditional = words.take("IF", "EXISTS")
     path = words.qualified_name() if parsed.action is Action.DROP_COLUMN else (words.name(),)
     cascades = words.take_one("RESTRICT", "CASCADE") == "CASCADE"
@@ -193,6 +200,7 @@ def _drop(words: Words, parsed: Alteration) -> Alteration:
 
 
 def _rename(words: Words, parsed: Alteration) -> Alteration:
+    """Parse the `TO name` that ends a RENAME, and return the alteration with that new name."""
     words.expect("TO")
     if new_name := words.next.string if words.next else None:  # DuckDB accepts a string here.
         words.index += 1
@@ -206,6 +214,7 @@ def _rename(words: Words, parsed: Alteration) -> Alteration:
 
 
 def _alter_column(words: Words, parsed: Alteration) -> Alteration:
+    """Parse the change in an ALTER COLUMN: its default, its NOT NULL, or its type with an optional USING."""
     for keywords, action in _COLUMN_ACTIONS.items():
         if words.take(*keywords):
             return replace(parsed, action=action, expression=words.lexemes[words.index :])

@@ -45,6 +45,7 @@ def parse_alter_sequence(sql: str) -> AlterSequence:
 
 
 def _options(words: Words) -> Iterator[Option]:
+    """Yield the options of an ALTER SEQUENCE as (keyword, number or None). Raises ProgrammingError."""
     while not words.at_end:
         if words.take("RESTART"):
             yield "RESTART", _number(words) if words.take("WITH") or _begins_number(words) else None
@@ -63,6 +64,7 @@ def _options(words: Words) -> Iterator[Option]:
 
 
 def _begins_number(words: Words) -> bool:
+    """Return whether the next lexeme is a number or a minus sign."""
     return words.next is not None and (words.next.kind is Kind.NUMBER or words.next.text == "-")
 
 

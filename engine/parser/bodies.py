@@ -34,7 +34,10 @@ def definition_kind(text: str, object_kind: str) -> str:
 
 
 def bodies(kind: str, text: str) -> list[Body]:
-    """Return the bodies of a CREATE. Only the kinds `VIEW`, `MACRO` and `MACRO TABLE` have any."""
+    """Return the text spans of the queries or expressions that a CREATE VIEW or CREATE MACRO stores.
+
+    Only the kinds `VIEW`, `MACRO` and `MACRO TABLE` have any.
+    """
     if kind.startswith("MACRO"):
         return macro_bodies(text)
     view = view_body(text) if kind == "VIEW" else None
@@ -132,6 +135,7 @@ def macro_bodies(text: str) -> list[Body]:
 
 
 def _body(lexemes: Sequence[Lexeme], start: int, end: int, *, is_query: bool) -> Body | None:
+    """Return the text span of a lexeme range without its trailing semicolons, or None if it is empty."""
     while end > start and lexemes[end - 1].text == ";":
         end -= 1
     return Body(lexemes[start].start, lexemes[end - 1].end, is_query) if start < end else None

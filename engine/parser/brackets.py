@@ -19,12 +19,12 @@ def outermost(lexemes: Sequence[Lexeme], start: int = 0, end: int | None = None)
 
 
 def outermost_before(lexemes: Sequence[Lexeme], index: int) -> Iterator[int]:
-    """Yield indexes like `outermost`, but backward from the lexeme before `index`."""
+    """Yield the lexeme indexes before `index`, back to the enclosing bracket, skipping nested contents."""
     return _on_level(lexemes, range(index - 1, -1, -1))
 
 
 def find_word(lexemes: Sequence[Lexeme], *words: str, start: int = 0) -> int | None:
-    """Return the index of the first of some words on the level of `start`."""
+    """Return the index of the first of `words` from `start` on, outside nested brackets, or None."""
     return next((at for at in outermost(lexemes, start) if lexemes[at].upper in words), None)
 
 
@@ -50,11 +50,12 @@ def comma_spans(lexemes: Sequence[Lexeme], start: int, end: int) -> list[tuple[i
 
 
 def arguments(lexemes: Sequence[Lexeme], opening: int) -> list[tuple[int, int]]:
-    """Return `comma_spans` of the list inside the bracket at `opening`."""
+    """Return the (start, end) lexeme indexes of each comma-separated item in the bracket at `opening`."""
     return comma_spans(lexemes, opening + 1, closing(lexemes, opening))
 
 
 def _on_level(lexemes: Sequence[Lexeme], indexes: range) -> Iterator[int]:
+    """Yield the indexes that are outside nested brackets, in either direction, up to the enclosing bracket."""
     depth = 0
     for at in indexes:
         before, depth = depth, depth + indexes.step * NESTING.get(lexemes[at].text, 0)
@@ -65,6 +66,7 @@ def _on_level(lexemes: Sequence[Lexeme], indexes: range) -> Iterator[int]:
 
 
 def _level_end(lexemes: Sequence[Lexeme], indexes: range) -> int:
+    """Return the index of the first unmatched bracket that leaves the level, or `indexes.stop` if none does."""
     depth = 0
     for at in indexes:
         if (depth := depth + indexes.step * NESTING.get(lexemes[at].text, 0)) < 0:

@@ -280,7 +280,7 @@ def classify(text: str) -> Classified:
 
 
 def _row_security_kind(lexemes: list[Lexeme]) -> str:
-    """Return the object kind of a statement that configures row-level security, and nothing for any other."""
+    """Return `POLICY` or `ROW SECURITY` for DDL that configures row-level security, and "" for any other."""
     if lexemes[1:] and lexemes[1].upper == "POLICY":
         return "POLICY"
     words = " ".join(one.upper or one.text[0] for one in lexemes) if lexemes[0].upper == "ALTER" else ""
@@ -307,6 +307,7 @@ def _is_about_tasks(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_materialized_view(lexemes: list[Lexeme]) -> bool:
+    """Return whether a statement is a REFRESH, or DDL or a COMMENT on a materialized view."""
     first, *words = (lexeme.upper for lexeme in lexemes[:4] if lexeme.upper not in ("ON", "INCREMENTAL"))
     return first == "REFRESH" or words[:2] == ["MATERIALIZED", "VIEW"]
 
@@ -318,6 +319,7 @@ def _is_about_cluster(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
+    """Return whether a statement is an ALERT command, or sets or resets the global `alert_webhook`."""
     first, *words = (lexeme.upper for lexeme in lexemes[:4])
     if first == "SET" or words[:1] == ["GLOBAL"]:
         return words[:2] == ["GLOBAL", "ALERT_WEBHOOK"]
@@ -325,6 +327,10 @@ def _is_about_alerts(lexemes: list[Lexeme]) -> bool:
 
 
 def _is_about_archive(lexemes: list[Lexeme]) -> bool:
+    """Return whether a statement is BACKUP, VERIFY, RESTORE, PROMOTE, SHOW COMMITS or sets an archive option.
+
+    Its first word must be in `_ARCHIVE_VERBS`.
+    """
     first, *words = (lexeme.upper for lexeme in lexemes[:3] if lexeme.upper != "GLOBAL")
     if first in ("SET", "RESET"):
         return not _ARCHIVE_SETTINGS.isdisjoint(words[:1])
@@ -376,6 +382,7 @@ def _classify_with(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_explain(lexemes: list[Lexeme]) -> Classified:
+    """Distinguish EXPLAIN ROUTE from EXPLAIN [ANALYZE], and find where the explained statement starts."""
     index = 1
     if index < len(lexemes) and lexemes[index].upper == "ROUTE":
         start = lexemes[index + 1].start if len(lexemes) > index + 1 else lexemes[index].end
@@ -387,6 +394,7 @@ def _classify_explain(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_show(lexemes: list[Lexeme]) -> Classified:
+    """Classify a SHOW as an admin command, one of duckraft's lists, or a query that DuckDB answers."""
     # DuckDB lists the tables of one schema.
     words = [lexeme.upper for lexeme in lexemes[1:3]]
     in_schema = words[1:] in (["FROM"], ["IN"]) and words[0] != "SHARDS"
@@ -402,6 +410,7 @@ def _classify_show(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_copy(lexemes: list[Lexeme]) -> Classified:
+    """Distinguish COPY … FROM, COPY … TO and COPY FROM DATABASE."""
     if [lexeme.upper for lexeme in lexemes[1:3]] == ["FROM", "DATABASE"]:
         return Classified(StatementKind.FILES)
     direction = next((word for word in _words_outside(lexemes) if word in ("FROM", "TO")), "TO")
@@ -409,6 +418,7 @@ def _classify_copy(lexemes: list[Lexeme]) -> Classified:
 
 
 def _classify_create(lexemes: list[Lexeme]) -> Classified:
+    """Classify a CREATE by its object, and record TEMPORARY, OR REPLACE, UNIQUE and IF NOT EXISTS."""
     index = 1
     modifiers: set[str] = set()
     while index < len(lexemes) and lexemes[index].upper in _CREATE_MODIFIERS:
@@ -443,6 +453,7 @@ def names_files(text: str, classified: Classified) -> bool:
 
 
 def _classify_drop(lexemes: list[Lexeme]) -> Classified:
+    """Classify a DROP, and record its object kind and whether it has IF EXISTS."""
     if len(lexemes) > 2 and lexemes[1].upper in ("MACRO", "FUNCTION") and lexemes[2].upper == "TABLE":
         return Classified(StatementKind.DROP, object_kind="MACRO TABLE", if_exists=_if_exists(lexemes, 3))
     word = lexemes[1].upper if len(lexemes) > 1 else ""
@@ -466,4 +477,5 @@ def _classify_prepare(lexemes: list[Lexeme]) -> Classified:
 
 
 def _if_exists(lexemes: list[Lexeme], index: int) -> bool:
+    """Return whether IF EXISTS or IF NOT EXISTS starts at a lexeme index."""
     return after_condition(lexemes, index) > index

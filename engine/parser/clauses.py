@@ -142,7 +142,7 @@ def parse_sort_change(text: str) -> SortKey | None:
 
 
 def parse_sort_key(text: str) -> SortKey:
-    """Return the key that `sort_key_text` has written. Raises errors.Error."""
+    """Parse a sort key's text from `sort_key_text`, such as `a, b DESC`. "" is no key. Raises errors.Error."""
     if not text:
         return ()
     key = (parser := ClauseParser(f"({text})")).sort_key()
@@ -161,15 +161,18 @@ class ClauseParser(Words):
 
     @property
     def current(self) -> Lexeme:
+        """Return the next lexeme without consuming it, or an empty one at the end of the text."""
         return self.next or Lexeme(Kind.SYMBOL, "", len(self.text))
 
     def error(self, wanted: str = "the end of the statement", /) -> ProgrammingError:
+        """Return a syntax error (42601) at the current lexeme that names what was expected."""
         found = f'"{self.current.text}"' if self.current.text else "end of input"
         return ProgrammingError(
             f"syntax error at {found}: expected {wanted}", sqlstate="42601", position=self.current.start + 1
         )
 
     def number(self) -> int:
+        """Consume and return an unsigned integer. Raises ProgrammingError."""
         lexeme = self.current
         if lexeme.kind is not Kind.NUMBER or not lexeme.text.isdigit():
             raise self.error("a whole number")
@@ -198,6 +201,7 @@ class ClauseParser(Words):
         return tuple(key)
 
     def _key_column(self, verb: str) -> str:
+        """Consume and return a column name in a shard or sort key. Raises NotSupportedError for an expression."""
         start = self.current
         if start.kind in (Kind.STRING, Kind.NUMBER) or start.text in ("(", "-"):
             raise _expression_as_key(start, verb)
@@ -220,6 +224,7 @@ class ClauseParser(Words):
         return tuple(found)
 
     def create_table(self) -> CreateTable:
+        """Parse a whole CREATE TABLE into its modifiers, name, column list, sharding clauses and AS query."""
         self.expect("CREATE")
         or_replace = self.take("OR", "REPLACE")
         temporary = self.take("TEMP") or self.take("TEMPORARY")
@@ -300,6 +305,7 @@ class ClauseParser(Words):
         return self.text[rest[0].start : rest[-1].end], with_data
 
     def clauses(self) -> ShardClause:
+        """Parse the sharding, placement, replication and sort clauses in any order, rejecting conflicting ones."""
         fields: dict[str, object] = {"position": self.current.start + 1}
         while (word := self.current.upper) in _CLAUSE_STARTS:
             at = self.current.start + 1
@@ -358,6 +364,7 @@ class ClauseParser(Words):
         return f"semi sync ({replicas})"
 
     def shard_by(self, fields: dict[str, object]) -> None:
+        """Parse the strategy after SHARD BY, with its key columns and any bounds or entries, into `fields`."""
         if self.take("HASH"):
             fields.update(kind="hash", columns=self.key_columns())
         elif self.take("CONSISTENT", "HASH"):
@@ -389,6 +396,7 @@ class ClauseParser(Words):
         fields["bounds"] = tuple(bounds)
 
     def directory_entries(self, fields: dict[str, object]) -> None:
+        """Parse the `(SHARD n VALUES (…), …, DEFAULT SHARD n)` of SHARD BY DIRECTORY into `fields`."""
         self.expect("(")
         entries: list[DirectoryEntry] = []
         while True:
@@ -407,6 +415,7 @@ class ClauseParser(Words):
 
 
 def _expression_as_key(start: Lexeme, verb: str) -> NotSupportedError:
+    """Return the error for a shard or sort key that has an expression instead of a column."""
     return NotSupportedError(
         f"a {verb} key must consist of columns, not expressions",
         hint=f"Store the value in a separate column when the row is inserted, and {verb} by that column.",

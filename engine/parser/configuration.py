@@ -52,7 +52,7 @@ class Configuration:
 
 
 def parse_configuration(text: str) -> Configuration:
-    """Parse a statement of the kind SETTING."""
+    """Parse a SET, RESET, USE or PRAGMA into its verb, scope, setting name and value."""
     words = Words(text, "")
     verb, words.index = words.lexemes[0].upper, 1
     body_start, scope, name = words.position - 1, "", "schema"

@@ -136,7 +136,7 @@ def constraint_names(text: str) -> tuple[str, ...]:
 
 
 def names_in(item: list[Lexeme]) -> list[str]:
-    """Return the `constraint_names` of a single item."""
+    """Return the names of the keys and checks in one column or table constraint, with "" for unnamed ones."""
     names: list[str] = []
     for index in _outermost(item):
         if item[index].upper not in ("PRIMARY", "UNIQUE", "CHECK", "REFERENCES"):
@@ -149,7 +149,7 @@ def names_in(item: list[Lexeme]) -> list[str]:
 
 
 def spans_of(item: list[Lexeme], *words: str) -> list[tuple[int, int]]:
-    """Return where these keywords begin a constraint in one part of a table definition."""
+    """Return the text span of each top-level use of keywords such as NOT NULL in a column or table constraint."""
     return [
         (item[at].start, item[at + len(words) - 1].end)
         for at in _outermost(item)
@@ -375,6 +375,7 @@ def _clause(
 
 
 def _syntax_error(lexeme: Lexeme) -> ProgrammingError:
+    """Return the syntax error (42601) at a lexeme, with the FOREIGN KEY syntax as its hint."""
     return ProgrammingError(
         f'syntax error at or near "{lexeme.text}"',
         sqlstate="42601",

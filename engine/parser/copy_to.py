@@ -52,6 +52,7 @@ def parse_copy_to(sql: str) -> CopyToParts | None:
 
 
 def _is_parquet(lexemes: Sequence[Lexeme]) -> bool:
+    """Return whether a COPY … TO writes Parquet, judging by its FORMAT option or else its file extension."""
     for word, value in pairwise(lexemes):
         if word.upper == "FORMAT":
             return value.text.strip("'").upper() == "PARQUET"

@@ -86,7 +86,10 @@ def _name(words: Words) -> str:
 
 
 def _option(words: Words) -> dict[str, str]:
-    """Consume an option, and return it only if it has an effect."""
+    """Consume a CREATE DATABASE option, and return {name: value} for OWNER or TEMPLATE, otherwise {}.
+
+    Raises NotSupportedError for a value that duckraft cannot honor.
+    """
     position = words.position
     option = next((known for known in ("OWNER", "TEMPLATE", *_FIXED) if words.take(*known.split())), None)
     if option is None:

@@ -145,6 +145,7 @@ class WrittenType:
         return self._with_modifiers(f"{POSTGRESQL}.{self.name}")
 
     def _with_modifiers(self, name: str, modifiers: tuple[int, ...] | None = None) -> str:
+        """Append type modifiers, by default this type's own, to a type name, as in `numeric(10,2)`."""
         listed = ",".join(map(str, self.modifiers if modifiers is None else modifiers))
         return f"{name}({listed})" if listed else name
 
@@ -172,7 +173,7 @@ def types_of_postgresql(sql: str) -> list[tuple[str, WrittenType]]:
 
 
 def qualify_postgresql_types(sql: str) -> str:
-    """Add the `postgresql.` qualifier to the types that `types_of_postgresql` finds."""
+    """Add `postgresql.` to the column types in DDL that DuckDB would interpret differently from PostgreSQL."""
     return edited(sql, (Edit(one.start, one.end, one.postgresql) for _, one in types_of_postgresql(sql)))
 
 
@@ -240,6 +241,7 @@ def column_types(sql: str) -> list[tuple[str, str]]:
 
 
 def _type_spans(sql: str) -> Iterator[tuple[str, int, int]]:
+    """Yield each column of a CREATE or ALTER TABLE with the start and end offsets of its type."""
     reader = Reader(sql)
     for column, index in typed_columns(reader.lexemes):
         ends = (at for at in range(index, reader.end) if _ends_type(reader, at, reader.depths[index]))
@@ -272,6 +274,7 @@ def typed_columns(lexemes: list[Lexeme]) -> Iterator[tuple[str, int]]:
 
 
 def _created(lexemes: list[Lexeme], opening: int) -> Iterator[tuple[str, int]]:
+    """Yield each column name in a CREATE TABLE's list with the lexeme index at which its type starts."""
     for first, end in arguments(lexemes, opening):
         if first < min(end, len(lexemes) - 1) and lexemes[first].upper not in _CONSTRAINTS:
             yield lexemes[first].identifier, first + 1

@@ -22,6 +22,7 @@ from .names import name_at
 
 
 def _words(text: str) -> frozenset[str]:
+    """Split a text at whitespace into a set of words."""
     return frozenset(text.split())
 
 
@@ -277,10 +278,12 @@ def _of_value_lists(lexemes: Sequence[Lexeme]) -> set[int]:
 
 
 def _is_parameter(lexeme: Lexeme | None) -> bool:
+    """Return whether a lexeme exists and is a parameter placeholder, such as `?` or `$1`."""
     return lexeme is not None and lexeme.kind is Kind.PARAMETER
 
 
 def _is_type(lexemes: Sequence[Lexeme], index: int) -> bool:
+    """Return whether the lexeme at `index` names one of DuckDB's built-in types."""
     return index < len(lexemes) and lexemes[index].upper in TYPES
 
 

@@ -118,6 +118,7 @@ def parse_dml(text: str) -> DmlParts | None:
 
 
 def _alias(reader: Reader, index: int) -> tuple[str | None, int]:
+    """Parse an optional `[AS] alias` after a relation, and return the alias or None, and the next index."""
     if reader.word(index) == "AS":
         index += 1
     elif reader.word(index) in ("SET", "USING", "WHERE", "RETURNING"):
@@ -144,6 +145,7 @@ def _with_tail(reader: Reader, head: DmlParts, clause: Clause, source: int | Non
 
 
 def _update(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
+    """Parse an UPDATE from SET onward, or return None for an unrecognized form."""
     if reader.word(index) != "SET":
         return None
     after = reader.find(index, "FROM", "WHERE", "RETURNING")
@@ -157,6 +159,7 @@ def _update(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
 
 
 def _delete(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
+    """Parse the USING, WHERE and RETURNING after a DELETE's target, or return None if anything else follows it."""
     if index < reader.end and reader.word(index) not in ("USING", "WHERE", "RETURNING"):
         return None
     source = index + 1 if reader.word(index) == "USING" else None
@@ -164,6 +167,7 @@ def _delete(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
 
 
 def _merge(reader: Reader, head: DmlParts, index: int) -> DmlParts | None:
+    """Parse a MERGE's source, join condition, WHEN clauses and RETURNING, or return None if unrecognized."""
     first_when = reader.find(index, "WHEN")
     if reader.word(index) != "USING" or first_when is None:
         return None
@@ -278,7 +282,7 @@ def unqualified(piece: Piece, schema: str, name: str) -> list[Piece]:
 
 
 def without_schema(text: str, schema: str, name: str) -> str:
-    """Return the result of `unqualified` as one string."""
+    """Rewrite the qualifier `schema.name.` as `name.` in SQL, so that it refers to an alias of that name."""
     return "".join(piece.text for piece in unqualified(Piece(text, None), schema, name))
 
 
@@ -297,6 +301,7 @@ def _hidden_by_namesake(reader: Reader, schema: str, name: str) -> set[int]:
 
 
 def _part(piece: Piece, start: int, end: int) -> Piece:
+    """Return a slice of a piece of SQL, with its own offset in the original statement."""
     return Piece(piece.text[start:end], None if piece.offset is None else piece.offset + start)
 
 
@@ -339,6 +344,7 @@ _OUTSIDE_FROM = frozenset({"SELECT", "ON", "WHERE", "BY", "HAVING", "QUALIFY", "
 
 
 def _star(reader: Reader, index: int) -> Star:
+    """Return whether a MERGE action without a column list matches BY NAME or, by default, BY POSITION."""
     by_name = reader.word(index) == "BY" and reader.word(index + 1) == "NAME"
     return Star.NAME if by_name else Star.POSITION
 
@@ -346,6 +352,7 @@ def _star(reader: Reader, index: int) -> Star:
 def _update_clause(
     reader: Reader, match: Match, condition: Piece | None, index: int, end: int
 ) -> Clause | None:
+    """Parse the UPDATE action of a MERGE clause, or return None if its assignments are unrecognized."""
     if reader.word(index) != "SET" or reader.symbol(index + 1) == "*":
         return Clause(match, Action.UPDATE, condition, star=_star(reader, index))
     assigned = assignments(reader, index + 1, end)
@@ -355,6 +362,7 @@ def _update_clause(
 def _insert_clause(
     reader: Reader, match: Match, condition: Piece | None, index: int, end: int
 ) -> Clause | None:
+    """Parse the INSERT action of a MERGE clause into columns and values, or return None if it is unrecognized."""
     if index >= end or reader.word(index) == "BY" or reader.symbol(index) == "*":
         return Clause(match, Action.INSERT, condition, star=_star(reader, index))
     if reader.word(index) == "DEFAULT":

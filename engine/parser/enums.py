@@ -67,6 +67,7 @@ def parse_alter_type(sql: str) -> tuple[tuple[str, ...], Action] | None:
 
 
 def _action(words: Words) -> Action:
+    """Parse the RENAME TO, RENAME VALUE or ADD VALUE of an ALTER TYPE. Raises ProgrammingError."""
     if words.take("RENAME", "TO"):
         return RenameType(words.name())
     if words.take("RENAME", "VALUE"):
@@ -112,15 +113,18 @@ def labels_in(definition: str) -> list[str] | None:
 
 
 def _index(labels: Sequence[str], label: str) -> int:
+    """Return a label's position in an enum. Raises ProgrammingError (22023) if the enum lacks it."""
     if label not in labels:
         raise _error(f'"{label}" is not an existing enum label', "22023", labels)
     return labels.index(label)
 
 
 def _check_is_new(labels: Sequence[str], label: str) -> None:
+    """Raise ProgrammingError (42710) if an enum already has a label."""
     if label in labels:
         raise _error(f'enum label "{label}" already exists', "42710", labels)
 
 
 def _error(message: str, sqlstate: str, labels: Sequence[str]) -> Error:
+    """Return a ProgrammingError whose hint lists the enum's labels."""
     return ProgrammingError(message, sqlstate=sqlstate, hint=f"Its labels are: {', '.join(labels)}.")

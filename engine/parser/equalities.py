@@ -41,10 +41,11 @@ Equalities = dict[str, tuple[str, ...]]
 def equalities(
     reader: Reader, start: int, end: int, qualifiers: Collection[str], *, joins: bool = False
 ) -> Equalities:
-    """Return the equalities of the condition between two lexeme indexes.
+    """Map each column that a condition restricts with `=` or IN to the SQL of its allowed values.
 
-    `qualifiers` are the folded names that may qualify the table's columns; an empty name allows unqualified columns.
-    With `joins`, a value may also be a qualified column of another relation.
+    The condition lies between two lexeme indexes. `qualifiers` are the folded names that may qualify the table's
+    columns; an empty name allows unqualified columns. With `joins`, a value may also be a qualified column of another
+    relation.
     """
 
     def column(first: int, last: int) -> tuple[str, str] | None:
@@ -69,6 +70,7 @@ def equalities(
 
 
 def _conjuncts(reader: Reader, start: int, end: int) -> Iterator[tuple[int, int]]:
+    """Yield the lexeme spans of a condition's ANDed parts, omitting any OR, subquery, list or `->` expression."""
     while start < end and reader.symbol(start) == "(" and reader.closing(start) == end - 1:
         start, end = start + 1, end - 1
     cuts, is_in_between = [start - 1], False
@@ -99,6 +101,7 @@ def _sides(reader: Reader, start: int, end: int) -> Iterator[tuple[tuple[int, in
 
 
 def _letter(reader: Reader, at: int) -> str:
+    """Encode a lexeme for the `_CONSTANT` pattern: `n` for a number, `s` for a string, a symbol as itself, etc."""
     if word := reader.word(at):
         return "!" if word in _OPERATORS else {"CAST": "c", "AS": "a"}.get(word, "w")
     return reader.symbol(at) or _LETTERS.get(reader.lexemes[at].kind, "!")

@@ -47,7 +47,7 @@ class _Level:
 
 
 def check(text: str) -> None:
-    """Raise ProgrammingError (54001) for a statement that would take too long."""
+    """Raise ProgrammingError (54001) if inlining its column aliases and CTEs would make a statement too large."""
     if text.count(",") < _FEWEST or "select" not in text.lower():
         return
     if next(islice(_NAME.finditer(text), 3 * _FEWEST, None), None) is None:

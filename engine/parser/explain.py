@@ -48,6 +48,7 @@ def parse_explain(sql: str) -> ExplainParts:
 
 
 def _start(lexemes: list[Lexeme], index: int) -> int:
+    """Return the text offset of the lexeme at `index`, or the end of the last lexeme if there is none."""
     return lexemes[index].start if index < len(lexemes) else lexemes[-1].end
 
 
@@ -70,6 +71,7 @@ def _options(lexemes: list[Lexeme], first: int, closing: int) -> list[list[Lexem
 
 
 def _boolean(option: list[Lexeme]) -> bool:
+    """Return a Boolean EXPLAIN option's value, which is true if omitted. Raises ProgrammingError."""
     value = _value(option)
     if value is None or value.upper() in _TRUE:
         return True
@@ -79,6 +81,7 @@ def _boolean(option: list[Lexeme]) -> bool:
 
 
 def _format(option: list[Lexeme]) -> str:
+    """Return the lowercase output format that EXPLAIN's FORMAT option names. Raises ProgrammingError."""
     value = _value(option)
     if value is None:
         raise _refused("FORMAT requires a parameter", option[0])
@@ -99,6 +102,7 @@ def _value(option: list[Lexeme]) -> str | None:
 
 
 def _refused(message: str, lexeme: Lexeme, sqlstate: str = "42601") -> ProgrammingError:
+    """Return the error for an invalid EXPLAIN option, with a hint that lists the valid ones."""
     return ProgrammingError(
         message,
         sqlstate=sqlstate,

@@ -32,7 +32,7 @@ _CLOSING = frozenset(")]}")
 
 
 def check(text: str) -> None:
-    """Raise ProgrammingError (54001) for a statement that would take too long."""
+    """Raise ProgrammingError (54001) if a statement's operator chains would take DuckDB too long to optimize."""
     if len(text) > MAX_OPERATORS and (
         sum(map(text.count, _MARKS)) > MAX_OPERATORS or len(_WORDS.findall(text)) > MAX_OPERATORS
     ):
@@ -59,6 +59,7 @@ class _Chain:
 
 
 def _check_operators(lexemes: list[Lexeme]) -> None:
+    """Raise ProgrammingError (54001) if an operator chain exceeds `MAX_OPERATORS`, or there are too many long ones."""
     chains = [_Chain()]
     cost = 0
     before = ["", ""]

@@ -55,7 +55,7 @@ def kind_of_file(name: str) -> str | None:
 
 
 def file_sources(text: str) -> Iterator[FileSource]:
-    """Yield the file sources in a text whose parameters are numbered."""
+    """Yield each CSV or JSON source, a reader call or a bare path, in SQL whose parameters are numbered."""
     lexemes = significant(text)
     clauses = [_START]
     for at, lexeme in enumerate(lexemes[:-1]):

@@ -58,7 +58,10 @@ class FilteredTable:
 
 @cached_by_text
 def filtered_tables(sql: str) -> tuple[FilteredTable, ...]:
-    """Return the filtered tables, in text order, of a query whose parameters are numbered."""
+    """Return the tables that start a FROM clause and that WHERE filters by equalities, in text order.
+
+    The query's parameters must be numbered.
+    """
     reader = Reader(sql)
     words = [lexeme.identifier.lower() for lexeme in reader.lexemes]
     if not _SEES_OTHER_ROWS.isdisjoint(words):
@@ -94,6 +97,7 @@ def _is_ambiguous(reader: Reader, words: list[str], name: str) -> bool:
 
 
 def _after_from(reader: Reader, at: int) -> FilteredTable | None:
+    """Return the first table after a FROM with the equalities that WHERE requires of it, or None without any."""
     if (found := name_at(reader.lexemes, at + 1)) is None:
         return None
     name, after = found
@@ -114,7 +118,10 @@ def _after_from(reader: Reader, at: int) -> FilteredTable | None:
 
 
 def _projected(reader: Reader, at: int) -> set[str]:
-    """Return the columns if a FROM ends `FROM (SELECT a, b FROM`, which is how a distributed query scans."""
+    """Return the selected columns if the FROM at `at` is the inner one of `FROM (SELECT a, b FROM t)`, else none.
+
+    A distributed query scans its tables in this form.
+    """
     select = at - 2
     while select > 0 and reader.symbol(select) == ",":
         select -= 2
@@ -124,6 +131,7 @@ def _projected(reader: Reader, at: int) -> set[str]:
 
 
 def _alias(reader: Reader, at: int) -> tuple[str, int]:
+    """Parse an optional `[AS] alias` after a table, and return the alias or "", and the next index."""
     at += reader.word(at) == "AS"
     is_name = at < reader.end and reader.lexemes[at].kind in (Kind.WORD, Kind.QUOTED)
     if not is_name or reader.word(at) in ("WHERE", "RIGHT", "FULL", "NATURAL", "SEMI", "ANTI", *_JOINS):

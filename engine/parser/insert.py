@@ -260,6 +260,7 @@ def _bare_options(lexemes: list[Lexeme], index: int) -> tuple[tuple[str, str], .
 
 
 def _upper(lexemes: list[Lexeme], index: int) -> str:
+    """Return the bare word at `index` in uppercase, or "" for any other lexeme and past the end."""
     return lexemes[index].upper if index < len(lexemes) else ""
 
 

@@ -198,6 +198,7 @@ def _in_query(reader: Reader, index: int) -> bool:
 
 
 def _opening(reader: Reader, index: int) -> int:
+    """Return the index of the innermost opening bracket or CASE around a lexeme, or 0 if there is none."""
     depth = reader.depths[index]
     return next((at for at in range(index - 1, -1, -1) if reader.depths[at] < depth), 0)
 
@@ -235,6 +236,7 @@ def _names_resource(words: Words) -> bool:
 
 
 def _lock_resource(words: Words) -> LockResource:
+    """Parse the name and the SHARED, TTL, TOKEN, NOWAIT and TIMEOUT options of a LOCK RESOURCE."""
     words.expect("RESOURCE")
     name = words.string()
     shared = words.take("SHARED")
@@ -246,6 +248,7 @@ def _lock_resource(words: Words) -> LockResource:
 
 
 def _duration(words: Words, name: str) -> int:
+    """Consume a duration, given as a number or a string such as '5s', and return it in milliseconds."""
     lexeme = words.next
     if lexeme is not None and lexeme.kind is Kind.NUMBER:
         words.index += 1
@@ -265,6 +268,7 @@ def _token(words: Words) -> int | None:
 
 
 def _lock_table(words: Words) -> LockTable:
+    """Parse the tables, mode and NOWAIT of a LOCK TABLE. The default mode is ACCESS EXCLUSIVE."""
     words.take("TABLE")
     tables: list[tuple[str, ...]] = []
     positions: list[int] = []

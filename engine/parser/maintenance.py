@@ -51,6 +51,7 @@ def parse_maintenance(text: str) -> Maintenance | None:
 
 
 def _checkpoint(words: list[str]) -> Maintenance | None:
+    """Parse [FORCE] CHECKPOINT or CALL [force_]checkpoint() with its database, or return None for anything else."""
     match words:
         case (
             ["checkpoint", *name]

@@ -45,7 +45,7 @@ class ViewStatement:
 
 
 def parse_view_statement(text: str) -> ViewStatement:
-    """Parse a statement of kind MATERIALIZED. Raises errors.Error."""
+    """Parse DDL or a REFRESH of a materialized view, and translate DDL to table and view SQL. Raises errors.Error."""
     words = Words(text, _CREATE)
     verb = words.name().upper()
     words.usage = {"CREATE": _CREATE, "REFRESH": _REFRESH}.get(verb, f"{verb} … MATERIALIZED VIEW name …")
@@ -117,6 +117,7 @@ def parse_view_statement(text: str) -> ViewStatement:
 
 
 def _always_current(clause: str, position: int | None) -> NotSupportedError:
+    """Return the error for a clause that an incremental view cannot use, because it is always up to date."""
     return NotSupportedError(
         f"an incremental materialized view cannot use {clause}",
         hint="It is always current, and is stored where its tables are.",

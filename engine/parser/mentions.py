@@ -15,7 +15,10 @@ _WITH_FROM = frozenset({"EXTRACT", "OVERLAY", "SUBSTRING", "TRIM"})
 
 
 def identifiers(sql: str) -> set[str]:
-    """Return all that may be a name, in lowercase. Operators count, since a macro may be named like one."""
+    """Return the lowercase, unquoted text of every lexeme in SQL, as a superset of the names that it uses.
+
+    Operators count, since a macro may be named like one.
+    """
     return {lexeme.identifier.lower() for lexeme in significant(sql)}
 
 
@@ -46,7 +49,7 @@ def first_parentheses(sql: str) -> str:
 
 
 def calls_and_operators(sql: str) -> list[str]:
-    """Return the names of all that a text may call."""
+    """Return every symbol, and every name before a parenthesis: the operators and functions that SQL may call."""
     pairs = pairwise(significant(sql))
     return [one.identifier for one, after in pairs if one.kind is Kind.SYMBOL or after.text == "("]
 

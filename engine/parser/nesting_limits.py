@@ -63,6 +63,7 @@ def _check_lexemes(text: str) -> bool:
 
 
 def _check_depth(lexemes: list[Lexeme]) -> None:
+    """Raise ProgrammingError (54001) for too many nested parentheses or consecutive + and - signs."""
     depth = signs = 0
     for lexeme in lexemes:
         symbol = lexeme.text if lexeme.kind is Kind.SYMBOL else "?"
@@ -108,6 +109,7 @@ def _nested_cte_spans(text: str) -> Iterator[tuple[int, int]]:
 
 
 def _closed(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
+    """Pop the innermost open parenthesis, and yield its span if it is a CTE body that contains a WITH."""
     last = opened.pop()
     opened[-1].has_with |= last.has_with
     if last.is_table and last.has_with:
@@ -115,6 +117,7 @@ def _closed(opened: list[_Parentheses], end: int) -> Iterator[tuple[int, int]]:
 
 
 def _too_deep(lexeme: Lexeme) -> ProgrammingError:
+    """Return the error (54001) for a statement that is nested too deeply, with the limits as its hint."""
     most = (
         f"{MAX_PARENTHESES} nested parentheses, {MAX_SIGNS} consecutive signs and {MAX_CTE_DEPTH} nested WITH "
         "queries"

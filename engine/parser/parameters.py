@@ -54,7 +54,7 @@ def parameter_names(text: str) -> set[str]:
 
 
 def named_parameters(parameters: Parameters) -> Mapping[str, Any]:
-    """Return the values by name or number."""
+    """Return parameter values as a mapping, in which positional ones have the keys "1", "2" and so on."""
     if parameters is None:
         return {}
     if isinstance(parameters, Mapping):

@@ -52,6 +52,7 @@ def parse_partitions(sql: str) -> tuple[Verb, list[str | int]]:
 
 
 def _argument(lexeme: Lexeme) -> str | int:
+    """Return the value of a string or unsigned integer argument of PARTITIONS. Raises ProgrammingError."""
     text = lexeme.text
     if lexeme.kind is Kind.STRING and len(text) > 1 and text[0] == text[-1] == "'":
         return text[1:-1].replace("''", "'")

@@ -121,7 +121,7 @@ def cut_invoker_option(text: str) -> tuple[str, bool] | None:
 
 
 def _invoker_option(words: Words) -> bool:
-    """Read `(security_invoker [= value])`."""
+    """Consume `(security_invoker [= value])` and return its Boolean value, which is true if omitted."""
     words.expect("(", "SECURITY_INVOKER")
     value = words.value().lower() if words.take("=") else "true"
     if value not in ("true", "on", "1", "false", "off", "0"):
@@ -132,12 +132,14 @@ def _invoker_option(words: Words) -> bool:
 
 
 def _one_of(words: Words, *choices: str) -> str:
+    """Consume and return the next keyword, or raise a syntax error if it is not one of `choices`."""
     if (found := words.take_one(*choices)) is None:
         raise words.error()
     return found
 
 
 def _roles(words: Words) -> tuple[str, ...]:
+    """Consume a policy's role list, and return lowercase names or the markers for CURRENT_USER and SESSION_USER."""
     roles: list[str] = []
     while not roles or words.take(","):
         keyword = words.take_one(*_KEYWORD_ROLES)
@@ -146,6 +148,7 @@ def _roles(words: Words) -> tuple[str, ...]:
 
 
 def _condition(text: str, words: Words) -> Piece:
+    """Consume a parenthesized USING or WITH CHECK condition, and return its text and offset."""
     words.expect("(")
     closing = matching_parenthesis(words.lexemes, words.index - 1)
     if closing is None or closing == words.index:

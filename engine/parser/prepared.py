@@ -29,7 +29,10 @@ class PreparedCommand:
 
 
 def parse_prepared(text: str) -> PreparedCommand:
-    """Parse a statement of the kind PREPARED. Raises ProgrammingError (42601) or NotSupportedError."""
+    """Parse the name and body of a PREPARE, EXECUTE or DEALLOCATE.
+
+    Raises ProgrammingError (42601) or NotSupportedError.
+    """
     verb, *rest = Words(text, "").lexemes
     if verb.upper == "EXECUTE":
         start = rest[0].end if rest else len(text)

@@ -102,6 +102,7 @@ class Reader:
 
 
 def _step(lexeme: Lexeme) -> int:
+    """Return how a lexeme changes the nesting depth: 1 for an opening bracket or CASE, -1 for their ends, else 0."""
     if lexeme.kind is Kind.SYMBOL:
         return NESTING.get(lexeme.text, 0)
     return {"CASE": 1, "END": -1}.get(lexeme.upper, 0)

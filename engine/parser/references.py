@@ -65,6 +65,7 @@ class References:
 
 
 class _Clause(Enum):
+    """These are the clauses that the scanner distinguishes, because they decide what a name refers to."""
     OTHER = "other"
     WITH = "with"
     SELECT = "select"
@@ -135,7 +136,10 @@ _READ_BY_NAME = frozenset(
 
 
 def references(lexemes: list[Lexeme], start: int = 0, *, has_columns: bool = False) -> References:
-    """Find the references from lexeme `start` on. `has_columns` means that column definitions begin there."""
+    """Find the relations, functions, types and sequences that a statement names, from lexeme `start` on.
+
+    `has_columns` means that column definitions begin there.
+    """
     return _Reader(lexemes, start if has_columns else -1).read(start)
 
 
@@ -168,6 +172,7 @@ class _Reader:
         self._found = References()
 
     def read(self, index: int) -> References:
+        """Scan from lexeme `index` to the end of the statement, and return the references found."""
         while index < len(self._lexemes):
             index = self._step(self._levels[-1], index)
         self._begin(self._levels[-1], _Clause.OTHER, index)
@@ -201,6 +206,7 @@ class _Reader:
         return index + 1
 
     def _open(self, level: _Level, index: int) -> None:
+        """Push a level for an opening bracket, and decide whether relations, columns or types are expected in it."""
         inner = _Level(call=self._word(index - 1), expressions=level.expressions, element=index + 1)
         calls = self._found.names and self._found.names[-1].end == self._lexemes[index - 1].end
         if self._word(index) == "(" and not (calls and inner.call not in _NO_CALLS):
@@ -219,6 +225,7 @@ class _Reader:
         self._levels.append(inner)
 
     def _close(self, level: _Level, index: int) -> None:
+        """Pop the level that a closing bracket ends. If it was a CTE's body, bring the CTE's name into scope."""
         if len(self._levels) == 1:
             return
         self._begin(level, _Clause.OTHER, index)
@@ -228,6 +235,7 @@ class _Reader:
             outer.expressions |= {outer.defined}
 
     def _comma(self, level: _Level, index: int) -> None:
+        """Start a clause's next element after a comma, and expect a relation in FROM, TRUNCATE or LOCK."""
         clause = _Clause.FROM if level.clause is _Clause.ON else level.clause
         self._begin(level, clause, index)
         if clause is _Clause.FROM:
@@ -236,7 +244,7 @@ class _Reader:
             level.wants = _TARGET
 
     def _begin(self, level: _Level, clause: _Clause, index: int, wants: str = "") -> None:
-        """Start a clause, or its next element, after `index`."""
+        """Start a clause, or its next element, after `index`, and record any select list item that ends there."""
         if level.clause is _Clause.SELECT and level.element < index:
             self._found.items.append((self._lexemes[level.element].start, self._lexemes[index - 1].end))
         level.clause, level.element, level.wants = clause, index + 1, wants
@@ -315,7 +323,7 @@ class _Reader:
         return first == "RECURSIVE" or (second in ("AS", "(", "USING") and not is_other)
 
     def _relation(self, level: _Level, index: int) -> int:
-        """Consume the lexemes where a relation is expected, and return the next index."""
+        """Record the table or table function where a relation is expected, but no CTE; return the next index."""
         if self._word(index) in _NO_NAMES:
             return index + 1
         if self._word(index + 1) == ":":
@@ -334,7 +342,7 @@ class _Reader:
         return behind
 
     def _name(self, level: _Level, index: int) -> int:
-        """Consume a name that is not a relation, and return the next index."""
+        """Consume a name, recording it if it is a type, a called function or a new CTE; return the next index."""
         lexemes = self._lexemes
         found = reference_at(lexemes, index, ReferenceKind.FUNCTION)
         if found is None:

@@ -81,7 +81,7 @@ class Request:
 
 
 def parse_resharding(text: str) -> Request:
-    """Parse a statement whose `object_kind` is TASK. Raises ProgrammingError."""
+    """Parse a statement that reshards tables or controls a resharding task. Raises ProgrammingError."""
     return _Parser(text).request()
 
 
@@ -93,6 +93,7 @@ class _Parser(ClauseParser):
         self.fields: dict[str, object] = {}
 
     def request(self) -> Request:
+        """Parse a whole resharding or task control statement, including a trailing CHECK or NOWAIT."""
         verb = next((verb for verb in Verb if self.take(*verb.split())), None)
         if verb is None:
             raise self.error("a resharding statement (see HELP)")
@@ -115,6 +116,7 @@ class _Parser(ClauseParser):
         return Request(verb, is_check=is_check, is_nowait=is_nowait, end=end, **self.fields)  # type: ignore[arg-type]
 
     def alteration(self) -> Verb:
+        """Parse the table and new layout of a resharding ALTER TABLE into `fields`, and return the operation."""
         self.fields["if_exists"] = self.take("IF", "EXISTS")
         self.fields["table"] = self.qualified_name()
         verb = self.of_bounds_or_entries()
@@ -132,6 +134,7 @@ class _Parser(ClauseParser):
         return Verb.ALTER
 
     def of_bounds_or_entries(self) -> Verb | None:
+        """Parse ADD, DROP or MOVE BOUND, or ADD or MOVE VALUES, into `fields`; return its verb, or None if absent."""
         if self.take("ADD", "VALUES") or self.take("MOVE", "VALUES"):
             self.fields["values"] = self.expressions()
             self.expect("TO", "SHARD")
@@ -147,6 +150,7 @@ class _Parser(ClauseParser):
         return None
 
     def of_shards(self, verb: Verb) -> None:
+        """Parse the shard numbers, table, split point and destination of a SPLIT, MERGE or MOVE into `fields`."""
         numbers = [self.number()]
         if verb is Verb.MERGE:
             self.expect(",")

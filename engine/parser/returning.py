@@ -26,7 +26,10 @@ _AFTER_TARGET = frozenset(
 
 
 def split_returning(sql: str) -> tuple[str, str | None]:
-    """Return a write or its tail up to RETURNING, and the list after it. Neither ends with a comment."""
+    """Split a write, or its tail, into the text before RETURNING and the list after it (None if absent).
+
+    Neither part ends with a comment.
+    """
     lexemes = [one for one in significant(sql) if one.text != ";"]
     at = find_word(lexemes[:-1], "RETURNING")
     head = sql[: lexemes[:at][-1].end] if lexemes[:at] else ""
@@ -34,7 +37,7 @@ def split_returning(sql: str) -> tuple[str, str | None]:
 
 
 def returned_query(sql: str) -> str | None:
-    """Return a query of the target with the columns that a write returns, if it returns any. Raises errors.Error."""
+    """Return `SELECT <RETURNING list> FROM <target>` for a write, or None without RETURNING. Raises errors.Error."""
     if (listed := split_returning(sql)[1]) is None:
         return None
     if (target := find_target(sql)) is None:

@@ -55,6 +55,7 @@ def row_sources(reader: Reader) -> list[tuple[str, ...]]:
 
 
 def _precedes_source(reader: Reader, at: int) -> bool:
+    """Return whether a relation to read follows a keyword, such as JOIN, USING or a leading UPDATE."""
     word = reader.word(at)
     if word in _BEFORE_SOURCE:
         return at == 0 or reader.symbol(at - 1) in ("(", ")") or reader.word(at - 1) in ("AS", "ANALYZE")

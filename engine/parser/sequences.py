@@ -75,6 +75,7 @@ def from_groups(text: str) -> str:
 
 
 def _with_stand_ins(text: str, reason: str) -> str:
+    """Replace each `nextval('name')` with an `error()` call whose message has the sequence's name and `reason`."""
     pieces: list[str] = []
     end = 0
     for start, call_end, literal in _calls(text):
@@ -90,7 +91,7 @@ def at_gateway(default: str) -> str:
 
 
 def at_gateway_sql(column: str) -> str:
-    """Return an SQL expression that applies `at_gateway` to a text column."""
+    """Return an SQL expression that turns the shards' placeholders in a text column back into `nextval` calls."""
     return f"system.main.regexp_replace({column}, {quote_string(_STAND_IN.pattern)}, 'nextval(''\\1'')', 'g')"
 
 
@@ -111,4 +112,5 @@ def _calls(text: str, function: str = "nextval") -> list[tuple[int, int, str]]:
 
 
 def _unquoted(literal: str) -> str:
+    """Return the value of a single-quoted SQL string literal."""
     return literal[1:-1].replace("''", "'")

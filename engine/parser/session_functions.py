@@ -40,7 +40,7 @@ def with_session_values(sql: str, replacement: Callable[[SessionValue, str], str
 
 
 def _call(reader: Reader, at: int) -> tuple[SessionValue, int] | None:
-    """Return what a call reads, and the index of its last lexeme."""
+    """Return the role or custom setting that the expression at `at` reads, with its last lexeme's index, or None."""
     word = reader.word(at)
     closing = reader.closing(at + 1) if reader.symbol(at + 1) == "(" else None
     if word in _USERS and reader.symbol(at + 1) != "." and closing in (None, at + 2):

@@ -92,7 +92,7 @@ def size_bytes(value: str) -> int:
 
 
 def web_address(value: str, _name: str) -> str | None:
-    """Read an HTTP or HTTPS URL, or `none`."""
+    """Validate a setting's HTTP or HTTPS URL. Return the URL, `none` for "" or `none`, or None if it is invalid."""
     if (url := value.strip()).lower() in ("", "none"):
         return "none"
     try:

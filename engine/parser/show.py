@@ -29,7 +29,7 @@ class ShownList:
 
 
 def parse_shown_list(statement: Statement) -> ShownList:
-    """Parse a statement of kind SHOW_CATALOG."""
+    """Parse a SHOW of one of duckraft's lists into the system table to query and the offset of the rest."""
     name, start = LIST_ALIASES.get(statement.object_kind, statement.object_kind), statement.body_start
     relation = f"memory.duckraft.{name}"
     lexemes = significant(statement.text[start:])

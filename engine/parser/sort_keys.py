@@ -42,7 +42,7 @@ def sort_key_text(key: SortKey) -> str:
 
 
 def sort_clause(key: SortKey) -> str:
-    """Return the clause of CREATE TABLE with a trailing space, or nothing for an empty key."""
+    """Return `SORTED BY (…)` for a CREATE TABLE, with a trailing space, or "" for an empty key."""
     return f"SORTED BY ({sort_key_text(key)}) " if key else ""
 
 
@@ -68,5 +68,5 @@ def sort_terms(key: SortKey, columns: Sequence[Column]) -> list[tuple[str, str]]
 
 
 def order_by(terms: Sequence[tuple[str, str]]) -> str:
-    """Return the ORDER BY clause for `sort_terms`."""
+    """Join (expression, direction) pairs into an ORDER BY clause."""
     return f"ORDER BY {', '.join(map(' '.join, terms))}"

@@ -60,6 +60,7 @@ class Statement:
 
     @cached_property
     def _classified(self) -> Classified:
+        """Return the statement's kind, object kind and modifiers, determined once from its leading words."""
         return classify(self.text)
 
     def with_text(self, text: str) -> Statement:
@@ -92,6 +93,7 @@ class Statement:
 
     @cached_property
     def _renumbered(self) -> Statement | None:
+        """Return a copy of the statement with each `?` numbered as `$n`, or None if it has no `?`."""
         text = number_parameters(self.text)
         return None if text is self.text else self.with_text(text)
 

@@ -121,6 +121,7 @@ def format_table_name(parts: Sequence[str]) -> str:
 
 
 def _position(lexeme: Lexeme, values: list[object]) -> str | None:
+    """Return the start position of a SUBSCRIBE from a string, or pop it from the parameters. NULL gives None."""
     if lexeme.kind is not Kind.PARAMETER:
         return lexeme.string
     if not values:
@@ -130,6 +131,7 @@ def _position(lexeme: Lexeme, values: list[object]) -> str | None:
 
 
 def _malformed(reader: Reader, at: int) -> ProgrammingError:
+    """Return the syntax error (42601) at a lexeme or the end of input, with SUBSCRIBE's syntax as its hint."""
     if at >= reader.end:
         return ProgrammingError("syntax error at end of input", sqlstate="42601", hint=_SYNTAX)
     lexeme = reader.lexemes[at]

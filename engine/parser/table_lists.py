@@ -84,6 +84,7 @@ def single_table_statement(verb: str, name: Name) -> str:
 
 
 def _names(lexemes: list[Lexeme], index: int, suffixes: Sequence[list[str]]) -> list[Name] | None:
+    """Parse a comma-separated list of table names, or return None unless exactly one of `suffixes` follows it."""
     names: list[Name] = []
     while (found := name_at(lexemes, index)) is not None:
         name, index = found

@@ -51,7 +51,7 @@ def name_of_target(sql: str) -> tuple[str, ...] | None:
 
 
 def find_target(sql: str) -> tuple[tuple[str, ...], int, int] | None:
-    """Return `name_of_target` with the name's start and end offsets."""
+    """Return the name parts of a DML or DDL statement's target, with their start and end offsets, or None."""
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     start = 0

@@ -157,7 +157,7 @@ _USAGE = {
 
 @cached_by_text
 def parse_transaction(text: str) -> TransactionStatement:
-    """Parse a statement of kind TRANSACTION. Raises ProgrammingError."""
+    """Parse a transaction control statement, such as BEGIN, COMMIT or SAVEPOINT. Raises ProgrammingError."""
     words = Words(text, "")
     verb = words.name().upper()
     words.usage = _USAGE.get(verb, "")
@@ -167,6 +167,7 @@ def parse_transaction(text: str) -> TransactionStatement:
 
 
 def _statement(verb: str, words: Words) -> TransactionStatement:
+    """Parse the rest of a transaction control statement according to its first word, `verb`."""
     match verb:
         case "BEGIN":
             words.take_one("TRANSACTION", "WORK")
@@ -203,6 +204,7 @@ def _statement(verb: str, words: Words) -> TransactionStatement:
 
 
 def _hold(words: Words) -> HoldCommits | HoldSnapshot:
+    """Parse the rest of HOLD SNAPSHOT [OFF], or of HOLD COMMITS FOR n MILLISECONDS with n up to `HOLD_MS_MAX`."""
     if words.take("SNAPSHOT"):
         return HoldSnapshot(is_on=not words.take("OFF"))
     words.expect("COMMITS", "FOR")
@@ -215,6 +217,7 @@ def _hold(words: Words) -> HoldCommits | HoldSnapshot:
 
 
 def _set(words: Words) -> SetTransaction | SetSession | SetConstraints:
+    """Parse the rest of a SET CONSTRAINTS, SET TRANSACTION or SET SESSION CHARACTERISTICS."""
     if words.take("CONSTRAINTS"):
         words.usage = "SET CONSTRAINTS ALL | name, … DEFERRED | IMMEDIATE"
         names: list[str] = []
@@ -234,7 +237,7 @@ def _set(words: Words) -> SetTransaction | SetSession | SetConstraints:
 
 
 def _modes(words: Words) -> Modes:
-    """Parse modes to the end of the statement. Each may appear only once."""
+    """Parse a transaction's isolation level, access mode and DEFERRABLE. Each may appear only once."""
     modes = Modes()
     seen: set[str] = set()
     while not words.at_end:
@@ -263,6 +266,7 @@ def _with_mode(modes: Modes, words: Words) -> tuple[str, Modes]:
 
 
 def _level(words: Words) -> Isolation:
+    """Consume and return an isolation level, such as REPEATABLE READ. Raises ProgrammingError."""
     for names, level in LEVELS.items():
         if words.take(*names):
             return level
@@ -270,6 +274,7 @@ def _level(words: Words) -> Isolation:
 
 
 def _one_of(words: Words, *allowed: str) -> str:
+    """Consume and return the next keyword, or raise a syntax error if it is not one of `allowed`."""
     found = words.take_one(*allowed)
     if found is None:
         raise words.error()
@@ -277,6 +282,7 @@ def _one_of(words: Words, *allowed: str) -> str:
 
 
 def _chain(words: Words) -> bool:
+    """Consume an optional AND [NO] CHAIN, and return whether a new transaction is to start at once."""
     if not words.take("AND"):
         return False
     wanted = not words.take("NO")

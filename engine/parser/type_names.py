@@ -61,10 +61,12 @@ def parse_type(text: str) -> Type:
 
 @lru_cache(maxsize=2048)
 def _parse_cached(text: str) -> Type:
+    """Parse a DuckDB type name into a `Type`, with an LRU cache."""
     return _Parser(text).parse()
 
 
 class _Parser:
+    """This is a recursive descent parser for one DuckDB type name."""
     def __init__(self, text: str) -> None:
         self._text = text
         self._tokens = [
@@ -75,12 +77,14 @@ class _Parser:
         self._depth = 0
 
     def parse(self) -> Type:
+        """Parse the whole text as one type. Raises ProgrammingError if anything follows it."""
         found = self._type()
         if self._next < len(self._tokens):
             raise self._error()
         return found
 
     def _type(self) -> Type:
+        """Parse a type with its `[]` and `[n]` suffixes, rejecting nesting beyond `_MAX_DEPTH`."""
         self._depth += 1
         if self._depth > _MAX_DEPTH:
             raise self._error()
@@ -96,6 +100,7 @@ class _Parser:
         return found
 
     def _base(self) -> Type:
+        """Parse a type's name, resolving aliases, and its parenthesized members or modifiers, but no array suffix."""
         kind, text = self._token()
         if kind == "string" or text in ("(", ")", "[", "]", ","):
             raise self._error()
@@ -128,16 +133,19 @@ class _Parser:
         return found
 
     def _member(self) -> tuple[str, Type]:
+        """Parse one member of a STRUCT or UNION, and return its name and type."""
         kind, text = self._token()
         return (text.replace('""', '"') if kind == "quoted" else text), self._type()
 
     def _number(self) -> int:
+        """Consume and return an unsigned integer of at most nine digits. Raises ProgrammingError."""
         _, text = self._token()
         if not text.isdecimal() or len(text) > 9:
             raise self._error()
         return int(text)
 
     def _token(self) -> tuple[str, str]:
+        """Consume the next token and return its kind and text. Raises ProgrammingError at the end of the text."""
         if self._next >= len(self._tokens):
             raise self._error()
         self._next += 1
@@ -151,15 +159,18 @@ class _Parser:
         return text if kind == "other" else f"{kind} {text}"
 
     def _takes(self, sign: str) -> bool:
+        """Consume the next token if it is the given punctuation, and return whether it was."""
         found = self._peek() == sign
         self._next += found
         return found
 
     def _expect(self, sign: str) -> None:
+        """Consume the given punctuation, or raise ProgrammingError if something else is next."""
         if not self._takes(sign):
             raise self._error()
 
     def _error(self) -> ProgrammingError:
+        """Return the "invalid type name" error (42601), which quotes up to 80 characters of the text."""
         shown = self._text if len(self._text) <= 80 else f"{self._text[:80]}…"
         return ProgrammingError(
             f'invalid type name "{shown}"', sqlstate="42601", hint="Specify a type such as DECIMAL(10,2)."

@@ -40,4 +40,5 @@ def _rows(reader: Reader, opening: int) -> list[list[Lexeme]]:
 
 
 def _shape(lexeme: Lexeme) -> str:
+    """Return a lexeme's text, or just its kind for a number or parameter, so that rows compare by shape."""
     return lexeme.kind.name if lexeme.kind in (Kind.PARAMETER, Kind.NUMBER) else lexeme.text

@@ -27,7 +27,7 @@ class Call:
 
 
 def parse_call(sql: str) -> Call:
-    """Parse a statement that begins with CALL."""
+    """Parse a CALL into its function name, its arguments and an equivalent SELECT."""
     lexemes, given = significant(sql), {}
     for first, end in arguments(lexemes, 2):
         if first < end:
@@ -52,7 +52,7 @@ class CommentOn:
 
 
 def parse_comment(sql: str) -> CommentOn:
-    """Parse a statement that begins with COMMENT."""
+    """Parse a COMMENT ON into the object's kind and name, any column, and the comment's SQL."""
     lexemes = significant(sql)
     start = 4 if [lexeme.upper for lexeme in lexemes[2:4]] == ["MACRO", "TABLE"] else 3
     kind = " ".join(lexeme.upper for lexeme in lexemes[2:start])

@@ -126,6 +126,7 @@ def cte_names(statement: str) -> set[str]:
 
 
 def _is_change(reader: Reader, opening: int, closing: int) -> bool:
+    """Return whether the CTE body between two parentheses is a write, possibly after a WITH of its own."""
     if reader.word(opening + 1) != "WITH":
         return reader.lexemes[opening + 2].kind is not Kind.SYMBOL
     words = (
@@ -147,6 +148,7 @@ def _with_of(reader: Reader, opening: int) -> int | None:
 
 
 def _is_between(reader: Reader, at: int, head: int) -> bool:
+    """Return whether a lexeme is a comma that separates the CTEs of the WITH at index `head`."""
     return reader.symbol(at) == "," and reader.depths[at] == reader.depths[head]
 
 

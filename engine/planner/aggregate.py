@@ -123,6 +123,7 @@ def _group_expression(item: exp.Expr, block: Block) -> exp.Expr:
 
 
 def _unaliased(projection: exp.Expr) -> exp.Expr:
+    """Return a select list item's expression without its alias."""
     plain: exp.Expr = projection.unalias()
     return plain
 

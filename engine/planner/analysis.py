@@ -90,9 +90,10 @@ exhaust Python's stack.
 
 
 def analyse(text: str, catalog: Catalog, *, must: bool = False) -> Analysis | None:
-    """Parse `text`. Return None if sqlglot fails, a table's span is uncertain, or the statement is too large.
+    """Parse a statement with sqlglot, and find its references to catalog tables.
 
-    `must` lifts the size limits, for SQL that DuckDB cannot run over the views.
+    Return None if sqlglot fails, a table's span is uncertain, or the statement is too large. `must` lifts the size
+    limits, for SQL that DuckDB cannot run over the views.
     """
     is_long = len(text) > _LONGEST_TEXT or (
         len(text) > _SHORT_TEXT and len(significant(text)) > _MOST_LEXEMES
@@ -135,7 +136,10 @@ def _is_too_large(root: exp.Expr, *, must: bool) -> bool:
 
 
 def _add(analysis: Analysis, node: exp.Table, catalog: Catalog) -> bool:
-    """Add a table node to the analysis. Return False if its span or columns are uncertain."""
+    """Record a table node as a catalog table or another relation, and skip CTEs.
+
+    Return False if its span or columns are uncertain.
+    """
     name, schema = node.name, node.db
     if not isinstance(node.this, exp.Identifier):
         analysis.others.append(node.this.sql(dialect=DIALECT) if node.this else name)

@@ -55,7 +55,7 @@ class Block:
 
 
 def as_block(query: Query, select: exp.Expr, binder: Binder) -> Block | str:
-    """Return a SELECT as a block, or the reason why it is not one."""
+    """Return a SELECT as a `Block` if each shard can run it independently, and otherwise the reason why not."""
     analysis, routes = query.analysis, query.routes
     if not isinstance(select, exp.Select):
         return "a set operation is merged at the gateway"

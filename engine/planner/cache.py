@@ -45,6 +45,7 @@ def plan_key(text: str, parameters: Parameters) -> str | None:
 
 
 def _kind(value: object) -> str | None:
+    """Return a label for the type that DuckDB gives a parameter value, for cache keys, or None if uncertain."""
     if isinstance(value, int) and not isinstance(value, bool):
         bits = next((bits for bits in (31, 63) if -(1 << bits) <= value < 1 << bits), None)
         return None if bits is None else f"int{bits}"  # Wider integers map to several types.
@@ -75,7 +76,7 @@ class PlanCache:
         return None if found is None else found[0].shard(parameters, found[1])
 
     def routed_shape(self, text: str, catalog_version: int) -> tuple[RoutedShape, Sequence[str]] | None:
-        """Return how statements of this shape are routed, and the literals of this one."""
+        """Return the cached routing for a statement's shape with the statement's literals, or None on a miss."""
         if not self._shapes or len(text) > LONGEST_TEXT or (found := fingerprint(text)) is None:
             return None
         shape = self._shapes.get(found[0])
@@ -84,7 +85,7 @@ class PlanCache:
     def route(
         self, text: str, parameters: Parameters, catalog_version: int
     ) -> tuple[int, list[RowFilter]] | None:
-        """Return `shard`, with the rows that the statement may read there."""
+        """Return the one shard that can answer a statement and its row filter per table, or None if not cached."""
         shape, literals = self.routed_shape(text, catalog_version) or (None, ())
         if shape is None or (shard := shape.shard(parameters, literals)) is None:
             return None
@@ -147,6 +148,7 @@ class PlanCache:
 
 
 def _with_shards(key: str, routers: Sequence[RefRouter], parameters: Parameters) -> str:
+    """Extend a plan cache key with the shards that the parameter values select for each table."""
     return f"{key}\0{[router.shards(parameters) for router in routers]}"
 
 
@@ -172,6 +174,7 @@ def _with_slots(shape: RoutedShape, literals: Sequence[str]) -> RoutedShape | No
 
 
 def _placed(comparison: Comparison, values: Sequence[Any]) -> Comparison | None:
+    """Bind a comparison's literals to their indexes in `values`, or return None unless each occurs exactly once."""
     constants: list[Constant] = []
     for constant in comparison.constants:
         if constant.parameter is None and not isinstance(constant.literal, bool | None):

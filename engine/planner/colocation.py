@@ -40,6 +40,7 @@ def _key_equated(one: TableRef, other: TableRef, links: Sequence[Link]) -> bool:
 
 
 def _is_link(link: Link, source: TableRef, source_column: str, target: TableRef, target_column: str) -> bool:
+    """Return whether a join equality leads from the given source column to the given target column."""
     return (
         link.source is source
         and link.target is target

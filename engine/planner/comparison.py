@@ -51,6 +51,7 @@ class Constant:
 
 
 def _parameter(parameters: Parameters, which: int | str) -> Any:
+    """Return a parameter's value by name or 1-based number, or UNDECIDED if none was supplied."""
     if parameters is None:
         return UNDECIDED
     if isinstance(parameters, Sequence):
@@ -199,10 +200,12 @@ def comparison_of(condition: exp.Expr) -> tuple[exp.Column, Comparison] | None:
 def _comparison(
     column: exp.Column, operator: Operator, constants: tuple[Constant, ...], condition: exp.Expr
 ) -> tuple[exp.Column, Comparison]:
+    """Return a column with the `Comparison` of it to constants, keeping the condition's SQL for EXPLAIN."""
     return column, Comparison(column.name, operator, constants, condition.sql(dialect="duckdb"))
 
 
 def _constants(nodes: Sequence[exp.Expr | None]) -> tuple[Constant, ...] | None:
+    """Convert expressions to `Constant`s, or return None if any is not a literal or parameter."""
     found = [constant for node in nodes if (constant := constant_of(node)) is not None]
     return tuple(found) if len(found) == len(nodes) else None
 

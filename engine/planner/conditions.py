@@ -41,7 +41,7 @@ class Conditions:
 
 
 def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditions:
-    """Collect all comparisons and links, and propagate the comparisons across the links.
+    """Collect each table's constant filters and the join equalities, and propagate the filters across the joins.
 
     `is_collated` returns whether a table may have a column with a collation.
     """
@@ -56,6 +56,7 @@ def collect(analysis: Analysis, is_collated: Callable[[Table], bool]) -> Conditi
 
 
 def _collect_scope(analysis: Analysis, scope: exp.Expr, conditions: Conditions) -> None:
+    """Add the filters and join equalities in one SELECT's or write's WHERE and joins to `conditions`."""
     refs = analysis.refs_of(scope)
     optional = {ref for ref in refs if null_supplying(ref, scope)}
     allowed = {ref for ref in refs if not is_position_sensitive(ref, scope)}
@@ -74,7 +75,10 @@ def _collect_condition(
     allowed: set[TableRef],
     optional: set[TableRef],
 ) -> None:
-    """Record a condition for the `allowed` references. An outer join may NULL-extend those in `optional`."""
+    """Record a condition as a constant filter or a join equality of the `allowed` references, if it is either.
+
+    An outer join may NULL-extend the references in `optional`.
+    """
     found = comparison_of(condition)
     if found is not None:
         ref = resolve(analysis, scope, found[0])
@@ -155,6 +159,7 @@ def _joined(scope: exp.Expr) -> list[exp.Expr | None]:
 
 
 def _source_names(scope: exp.Expr) -> list[str]:
+    """Return the alias or name of each relation in a statement's FROM clause and joins."""
     return [source.alias_or_name for source in _joined(scope) if source is not None]
 
 
@@ -196,6 +201,7 @@ def refs_before(analysis: Analysis, scope: exp.Expr, join: exp.Join) -> list[Tab
 
 
 def _sources_before(scope: exp.Expr, join: exp.Join) -> list[exp.Expr]:
+    """Return the relations to the left of a join in its FROM clause, whether or not they are tables."""
     before = takewhile(lambda source: source is not join.this, _joined(scope))
     return [source for source in before if source is not None]
 
@@ -237,7 +243,7 @@ def is_position_sensitive(ref: TableRef, scope: exp.Expr) -> bool:
 
 
 def _propagate(conditions: Conditions, is_collated: Callable[[Table], bool]) -> None:
-    """Propagate comparisons across links until a fixed point is reached."""
+    """Copy each column's constant filters to the columns that joins equate with it, until nothing changes."""
     changed = True
     while changed:
         changed = False
@@ -281,4 +287,5 @@ def _compare_alike(link: Link, is_collated: Callable[[Table], bool]) -> bool:
 
 
 def _type_of(ref: TableRef, name: str) -> str | None:
+    """Return the DuckDB type of a referenced table's column, or None if there is no such column."""
     return next((column.type for column in ref.table.columns if column.name.lower() == name.lower()), None)

@@ -115,4 +115,5 @@ class Costs:
 
 
 def _sum(one: int | None, other: int | None) -> int | None:
+    """Add two counts, or return None if either was not measured."""
     return None if one is None or other is None else one + other

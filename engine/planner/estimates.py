@@ -94,9 +94,11 @@ class Estimates:
 
 
 def _shape(question: str) -> int:
+    """Return a hash of a query without its literals, under which queries of one shape share feedback."""
     found = fingerprint(question)
     return hash(("shape", question if found is None else found[0]))
 
 
 def _are_far(one: float, other: float) -> bool:
+    """Return whether the larger of two row counts is at least `FAR` times the smaller, and at least `LEAST_ROWS`."""
     return max(one, other) >= max(LEAST_ROWS, FAR * min(one, other))

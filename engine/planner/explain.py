@@ -141,6 +141,7 @@ def _nodes_of(plan: Plan, node_of: NodeOf) -> str:
 
 
 def _actual_bytes(costs: Costs) -> int:
+    """Return the measured bytes that all fragments produced on all shards."""
     return sum(cost.bytes or 0 for shards in costs.fragments.values() for cost in shards.values())
 
 
@@ -150,6 +151,7 @@ def _learned(plan: Plan) -> list[str]:
 
 
 def _total_lines(costs: Costs | None) -> list[str]:
+    """Return EXPLAIN ANALYZE's `total:` line with the rows and times, or no line without costs."""
     if costs is None:
         return []
     work = f"; {costs.work_ms():,.1f} ms of work by all threads" if costs.fragments else ""
@@ -160,12 +162,14 @@ def _total_lines(costs: Costs | None) -> list[str]:
 
 
 def _table_lines(routes: Sequence[TableRoute], indent: str) -> list[str]:
+    """Return one EXPLAIN line per table that shows which shards are read and why."""
     return [f"{indent}{route.name}: {_shards(route)} ({route.reason})" for route in routes]
 
 
 def _fragment_lines(
     fragment: Fragment, last: bool, indent: str, node_of: NodeOf, costs: Costs | None, shown: set[str]
 ) -> list[str]:
+    """Render a fragment as a branch of the EXPLAIN tree: its shards, SQL, tables, costs and input exchanges."""
     branch, stem = ("└─ ", "   ") if last else ("├─ ", "│  ")
     lines = [f"{indent}{branch}{fragment.name}: on {_numbers(fragment.shards)} ({fragment.reason})"]
     inner = f"{indent}{stem}  "
@@ -215,6 +219,7 @@ def _shard_lines(fragment: Fragment, indent: str, node_of: NodeOf, costs: Costs 
 
 
 def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
+    """Describe a fragment for JSON EXPLAIN: its SQL, tables, estimates, costs per shard and input exchanges."""
     values: Values = {
         "name": fragment.name,
         "reason": fragment.reason,
@@ -241,6 +246,7 @@ def _fragment_values(fragment: Fragment, node_of: NodeOf, costs: Costs | None, s
 
 
 def _move_values(move: Move, node_of: NodeOf, costs: Costs | None, shown: set[str]) -> Values:
+    """Describe a shuffle or broadcast for JSON EXPLAIN: its destinations, estimates and source fragment."""
     source = move.source
     if move.name in shown:  # List its inputs only once.
         source = replace(source, pieces=(source.sql(lambda table: table.name),))
@@ -257,6 +263,7 @@ def _move_values(move: Move, node_of: NodeOf, costs: Costs | None, shown: set[st
 
 
 def _route_values(route: TableRoute) -> Values:
+    """Describe for JSON EXPLAIN which of a table's shards are read and why."""
     table = route.table
     return {
         "name": route.name,
@@ -269,6 +276,7 @@ def _route_values(route: TableRoute) -> Values:
 
 
 def _total_values(costs: Costs | None) -> Values:
+    """Return a statement's row count, planning time and execution time for JSON EXPLAIN, or {} without costs."""
     if costs is None:
         return {}
     return {
@@ -279,6 +287,7 @@ def _total_values(costs: Costs | None) -> Values:
 
 
 def _cost_values(cost: Cost) -> Values:
+    """Return a cost's rows, bytes, scanned rows and work time for JSON EXPLAIN, omitting unmeasured ones."""
     values: Values = {"rows": cost.rows, "bytes": cost.bytes, "rows_scanned": cost.scanned}
     return {name: value for name, value in values.items() if value is not None} | {
         "work_ms": round(cost.work_ms, 3)
@@ -286,6 +295,7 @@ def _cost_values(cost: Cost) -> Values:
 
 
 def _cost(cost: Cost) -> str:
+    """Format a cost for EXPLAIN ANALYZE, as in `3 rows, 24 bytes, 90 rows scanned, 1.5 ms of work`."""
     parts = [_count(cost.rows, "row")]
     if cost.bytes is not None:
         parts.append(_count(cost.bytes, "byte"))
@@ -295,10 +305,12 @@ def _cost(cost: Cost) -> str:
 
 
 def _count(number: int, noun: str) -> str:
+    """Format a number with a singular or plural noun, as in `1 row` or `1,000 rows`."""
     return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
 def _shards(route: TableRoute) -> str:
+    """Describe the shards that a table's route selects, as in `all 4 shards` or `shards 0, 2 of 4`."""
     if route.table.is_reference:
         return "reference"
     count = route.table.strategy.shard_count
@@ -308,15 +320,18 @@ def _shards(route: TableRoute) -> str:
 
 
 def _numbers(shards: Sequence[int]) -> str:
+    """Format shard numbers as `shard 1` or `shards 1, 2`."""
     listed = ", ".join(str(shard) for shard in shards)
     return f"shard {listed}" if len(shards) == 1 else f"shards {listed}"
 
 
 def _database_shard(number: int | None) -> str:
+    """Return a database shard's number as text, or `reference` for the reference shard."""
     return "reference" if number is None or number < 0 else str(number)
 
 
 def _shard_value(number: int) -> int | str:
+    """Return a database shard's JSON value: its number, or `reference` for the reference shard."""
     return number if number >= 0 else "reference"
 
 

@@ -24,6 +24,7 @@ class _Box:
     children: list[_Box]
 
     def walk(self) -> Iterator[_Box]:
+        """Yield this plan node and all its descendants, parents first."""
         yield self
         for child in self.children:
             yield from child.walk()
@@ -41,6 +42,7 @@ def _parts(value: Any) -> list[Values]:
 
 
 def _yaml(values: Values) -> Iterator[str]:
+    """Yield the lines of a plan's JSON values as nested YAML."""
     for name, value in values.items():
         if not _parts(value):
             yield f"{name}: {json.dumps(value)}"  # JSON is valid YAML.
@@ -52,6 +54,7 @@ def _yaml(values: Values) -> Iterator[str]:
 
 
 def _box(title: str, values: Values, numbers: Iterator[int]) -> _Box:
+    """Convert a plan's JSON values to a tree of numbered boxes, with nested objects as children."""
     number = next(numbers)
     facts = [f"{name}: {value}" for name, value in values.items() if not _parts(value)]
     children = [
@@ -63,6 +66,7 @@ def _box(title: str, values: Values, numbers: Iterator[int]) -> _Box:
 
 
 def _graphviz(root: _Box) -> Iterator[str]:
+    """Yield the lines of a Graphviz DOT graph of a plan tree."""
     yield "digraph G {"
     yield "    node [shape=box];"
     for box in root.walk():
@@ -73,6 +77,7 @@ def _graphviz(root: _Box) -> Iterator[str]:
 
 
 def _mermaid(root: _Box) -> Iterator[str]:
+    """Yield the lines of a Mermaid flowchart of a plan tree."""
     entities = {ord(sign): f"#{ord(sign)};" for sign in '"#&<>`'}
     yield "flowchart TD"
     for box in root.walk():
@@ -81,6 +86,7 @@ def _mermaid(root: _Box) -> Iterator[str]:
 
 
 def _html(root: _Box) -> Iterator[str]:
+    """Yield the lines of an HTML page that shows a plan tree as nested lists."""
     def item(box: _Box) -> str:
         title, *facts = map(html.escape, box.lines)
         below = f"<ul>{''.join(map(item, box.children))}</ul>" if box.children else ""

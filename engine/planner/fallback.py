@@ -104,6 +104,7 @@ def scan_filter(analysis: Analysis, ref: TableRef, binder: Binder) -> str:
 
 
 def _union(sets: Iterable[frozenset[str] | None]) -> frozenset[str] | None:
+    """Return the union of sets of column names, or None, which means all columns, if any set is None."""
     found = list(sets)
     return None if None in found else frozenset(name for names in found for name in names or ())
 

@@ -76,6 +76,7 @@ def _implied(analysis: Analysis, ref: TableRef, condition: exp.Expr, portable: P
 def _is_about(
     analysis: Analysis, ref: TableRef, condition: exp.Expr, kinds: tuple[type, ...] = _PLAIN
 ) -> bool:
+    """Return whether a condition uses columns of `ref`, and otherwise only constants and operators of `kinds`."""
     return condition.find(exp.Column) is not None and _consists_of(analysis, ref, condition, kinds)
 
 

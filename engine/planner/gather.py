@@ -162,7 +162,7 @@ def gather(
 
 
 def _where(analysis: Analysis, ref: TableRef, portable: Portable) -> str:
-    """Return the alias of a table and a WHERE clause with the conditions that concern it alone."""
+    """Return ` AS alias WHERE …` with the filters that concern one table alone, or "" if there are none."""
     filters = " AND ".join(f"({one.sql(dialect=DIALECT)})" for one in own_filters(analysis, ref, portable))
     return f" AS {quote_identifier(ref.name)} WHERE {filters}" if filters else ""
 

@@ -61,7 +61,7 @@ def health_score(shards: Sequence[int], readers: Sequence[Reader], _turn: int) -
 
 
 def nearest_zone(shards: Sequence[int], readers: Sequence[Reader], turn: int) -> dict[int, Reader]:
-    """Assign shards like `weighted`, but only within the coordinating node's zone."""
+    """Assign shards only to readers in the coordinating node's zone, in proportion to their threads."""
     return weighted(shards, [reader for reader in readers if reader.zone == readers[0].zone], turn)
 
 

@@ -105,6 +105,7 @@ class Move:
 
 
 def _numbers(shards: Sequence[int]) -> str:
+    """Format shard numbers as `shard 1` or `shards 1, 2`."""
     listed = ", ".join(map(str, shards))
     return f"shard {listed}" if len(shards) == 1 else f"shards {listed}"
 

@@ -98,7 +98,7 @@ class Planned:
 
 
 def plan_query(text: str, parameters: Parameters, shards: Shards) -> Planned:
-    """Return the plan of a query."""
+    """Plan a query with the first stage that can handle it: route, split, exchange or gather."""
     planner = _Planner(text, parameters, shards)
     try:
         plan = planner.route() or planner.split() or planner.exchange() or planner.gather()
@@ -133,7 +133,7 @@ class _Planner:
         self._may_push = False
 
     def route(self) -> Plan | None:
-        """Analyze the query, and return its plan if it reads at most one shard."""
+        """Analyze the query, and return its plan if it reads at most one shard, otherwise None."""
         shards = self._shards
         if self._is_remote and Tier.ROUTE not in shards.allow:
             return None
@@ -159,7 +159,7 @@ class _Planner:
         return _routed(query.routes, self._version)
 
     def split(self) -> Plan | None:
-        """Push the whole query down to local shards, as it is written or as the rules rewrite it."""
+        """Return a plan that pushes the whole query down to local shards, as written or rewritten, or None."""
         query, shards = self._query, self._shards
         if query is None or self._is_remote:
             return None
@@ -188,7 +188,7 @@ class _Planner:
         return None
 
     def exchange(self) -> Plan | None:
-        """Distribute DuckDB's bound plan of the query."""
+        """Return a plan with shuffles and broadcasts, made from DuckDB's bound plan, or None if that does not apply."""
         exchanges = self._shards.exchanges
         if exchanges is None or not (self._is_remote or self._joins_streams()):
             return None
@@ -203,7 +203,8 @@ class _Planner:
         return plan if exchanges.accepts(plan) else None
 
     def gather(self) -> Plan:
-        """Bring the rows of all tables to the gateway, except for subqueries that can be pushed down."""
+        """Return the plan that brings all tables' rows to the gateway, except for subqueries that can be pushed down.
+        """
         query, binder = self._query, self._shards.binder
         if self._shards.remote_sources is not None:
             return plan_fallback(self._shards.remote_sources(), self._parameters, binder, self._reason)
@@ -218,7 +219,7 @@ class _Planner:
         return plan
 
     def finish(self, plan: Plan) -> Planned:
-        """Add what the executor and the plan cache need to know about the tables of a plan."""
+        """Add the tables' filters to a plan, and return it with the routers and shape that the plan cache needs."""
         if self._query is not None and not self._is_remote:
             analysis = self._query.analysis
             scans = () if isinstance(analysis.root, exp.Describe) else self._routers[0].values()
@@ -227,6 +228,7 @@ class _Planner:
         return Planned(plan, self._text, self._shape, used)
 
     def _with_routes(self, analysis: Analysis) -> Query:
+        """Collect a statement's conditions, select each table's shards by its shard key, and return the `Query`."""
         binder = self._shards.binder
         conditions = collect(analysis, binder.is_collated)
         self._routers.append(routers(analysis, conditions))
@@ -300,6 +302,7 @@ def _has_derived_column_names(analysis: Analysis) -> bool:
 
 
 def _routed_reason(routes: list[TableRoute]) -> str:
+    """Explain for EXPLAIN why one shard can answer a query, by joining the reasons of its sharded tables."""
     sharded = [route for route in routes if not route.table.is_reference]
     if not sharded:
         return "only reference tables: any node can run the query"

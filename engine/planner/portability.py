@@ -16,7 +16,7 @@ from .sqlglot_parser import DIALECT, condition_span
 
 
 def portable_in(analysis: Analysis, binder: Binder) -> Portable:
-    """Return the `Portable` converter for one statement's conditions."""
+    """Return a function that gives a statement's condition in a form that is safe to run on a shard, or None."""
     is_faithful = binder.same_meaning(analysis.text, analysis.root.sql(dialect=DIALECT))
     return partial(_portable, analysis.text, binder, is_faithful)
 

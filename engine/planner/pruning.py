@@ -115,10 +115,12 @@ def _restrictions(
 
 
 def _count(shards: int) -> str:
+    """Format a number of shards as `1 shard` or `3 shards`."""
     return "1 shard" if shards == 1 else f"{shards} shards"
 
 
 def _has_rows(shard: ShardBounds) -> bool:
+    """Return whether a shard may have rows: some column has values, NULLs or unknown bounds."""
     return any(
         bounds is None or bounds.nullable or bounds.least is not None for bounds in shard.columns.values()
     )
@@ -142,6 +144,7 @@ def _can_match(shard: ShardBounds, wanted: dict[str, Restriction], kinds: dict[s
 
 
 def _overlap(bounds: Bounds, restriction: Restriction, key_type: KeyType) -> bool:
+    """Return whether a column's minimum, maximum and nullability admit any value that a restriction allows."""
     takes_null = restriction.nullable if restriction.values is None else None in restriction.values
     if bounds.nullable and takes_null:
         return True

@@ -106,6 +106,7 @@ def numbered_rows(table: Table, numbered: Numbered) -> str:
 
 
 def _subquery(ref: TableRef, numbered: Numbered) -> str:
+    """Return the subquery with a table-wide `rowid` that replaces a table reference, under the same name."""
     return numbered_rows(ref.table, numbered) + ("" if ref.has_alias else f" AS {quote_identifier(ref.name)}")
 
 
@@ -138,6 +139,7 @@ def _takes_all(node: exp.Expr, tables: set[str]) -> bool:
 
 
 def _exclude_edit(reader: Reader, star: exp.Star, refs: Sequence[TableRef]) -> _Edit:
+    """Return the text edit that adds the rowids of `refs` to a star's EXCLUDE list, creating it if needed."""
     listed = ", ".join(f"{quote_identifier(ref.name)}.rowid" for ref in refs)
     starts = [lexeme.start for lexeme in reader.lexemes]
     if not star.meta.get("start"):  # This is a FROM without SELECT.

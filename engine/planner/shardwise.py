@@ -39,6 +39,10 @@ def shardwise(text: str, parameters: Parameters, catalog: Catalog, binder: Binde
 
 
 def _block(text: str, parameters: Parameters, catalog: Catalog, binder: Binder) -> Block | str:
+    """Parse a query and return the SELECT that each shard can run alone, or the reason why there is none.
+
+    Outer SELECTs that only filter and project are skipped.
+    """
     analysis = analyse(text, catalog)
     if analysis is None:
         return "the query could not be analyzed"

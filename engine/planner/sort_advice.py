@@ -68,10 +68,12 @@ def suggested_key(weights: Mapping[Filter, float]) -> SortKey:
 
 
 def _compared_column(condition: exp.Expr) -> exp.Column | None:
+    """Return the bare column that an equality or range condition compares, or None unless it is the only one."""
     columns = list(condition.find_all(exp.Column)) if isinstance(condition, _EQUALITIES + _RANGES) else []
     return columns[0] if len(columns) == 1 and columns[0].parent is condition else None
 
 
 def _is_unique(table: Table, columns: set[str]) -> bool:
+    """Return whether a set of columns includes a table's whole primary key or a whole unique key."""
     keys = (table.primary_key, *(key.columns for key in table.unique_keys))
     return any(key and columns.issuperset(key) for key in keys)

@@ -113,6 +113,7 @@ class Shape(Enum):
 
 
 def _reason(shape: Shape, apart_by: TableRef | None) -> str:
+    """Return EXPLAIN's explanation of the work that each shard does for a pushed-down block."""
     if shape is Shape.GROUPS_APART and apart_by is not None:
         return f"grouped by the shard key of {apart_by.name}: no group spans shards"
     if shape is Shape.PARTIAL_AGGREGATES:
@@ -123,7 +124,7 @@ def _reason(shape: Shape, apart_by: TableRef | None) -> str:
 
 
 def _shape_of(block: Block, grouping: Grouping, *, copies_rows: bool) -> Shape | str:
-    """Return a block's shape, or the reason why it cannot be pushed down."""
+    """Return how a block can be pushed down, such as by partial aggregates or top rows, or why it cannot."""
     select = block.select
     distinct = select.args.get("distinct")
     if distinct is not None and distinct.args.get("on"):

@@ -80,6 +80,7 @@ def condition_span(text: str, condition: exp.Expr) -> tuple[int, int] | None:
 
 
 def _dialect_of(text: str) -> str | type[DollarParameters]:
+    """Return sqlglot's dialect for a text: `DollarParameters` if it has `$` but no dollar quotes, else DuckDB's."""
     if "$" not in text or any(lexeme.kind is Kind.STRING and lexeme.text[0] == "$" for lexeme in scan(text)):
         return DIALECT
     return DollarParameters

@@ -43,6 +43,7 @@ def _aggregates(select: exp.Select) -> bool:
 
 
 def _refs_inside(analysis: Analysis, select: exp.Select) -> list[TableRef]:
+    """Return the table references anywhere inside a SELECT, including its subqueries."""
     nodes = set(map(id, select.find_all(exp.Table)))
     return [ref for ref in analysis.refs if id(ref.node) in nodes]
 

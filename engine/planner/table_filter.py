@@ -27,7 +27,7 @@ class TableFilter:
     equalities: tuple[tuple[Comparison, Field], ...]
 
     def bind(self, parameters: Parameters, literals: Sequence[str] | None = None) -> RowFilter:
-        """Return the rows that one execution may read."""
+        """Substitute one execution's parameters, and return a filter with the allowed values of each column."""
         values = {
             field: frozenset(predicate.values)
             for comparison, field in self.equalities
@@ -37,7 +37,7 @@ class TableFilter:
 
 
 def table_filter(table: Table, comparisons: Sequence[Comparison]) -> TableFilter:
-    """Return the filter of a reference whose rows must satisfy all these comparisons."""
+    """Build a table's filter from its `=` and IN comparisons on integer, VARCHAR and UUID columns."""
     equalities = (
         (comparison, (quote_identifier(column.name), column.type))
         for comparison in comparisons

@@ -32,7 +32,10 @@ def target_ref(analysis: Analysis) -> TableRef | None:
 def needed_rows(
     analysis: Analysis, catalog: Catalog, binder: Binder, hidden: Collection[str]
 ) -> dict[TableRef, str]:
-    """Return a condition for the needed rows of each table. `hidden` names are shadowed by temporary tables."""
+    """Map each table of an UPDATE or DELETE to an SQL condition that keeps all rows that can affect the write.
+
+    `hidden` names are shadowed by temporary tables.
+    """
     refs = [ref for ref in analysis.refs if ref.node.db or ref.table.name.lower() not in hidden]
     needed = {ref: _own_filter(analysis, ref, catalog, binder) for ref in refs}
     sources = [ref for ref in refs if ref is target_ref(analysis)]
@@ -68,7 +71,10 @@ def member_condition(
 
 
 def _own_filter(analysis: Analysis, ref: TableRef, catalog: Catalog, binder: Binder) -> str:
-    """Return the filter on one table. A write's WHERE is wrapped in a query, since DuckDB compares only queries."""
+    """Return the SQL of the conditions that concern one table alone, or `true` if there are none.
+
+    A write's WHERE is wrapped in a query, since DuckDB compares only queries.
+    """
     root = analysis.root
     is_filtered = ref.node is root.this or (_join_conditions(root) and not ref.node.args.get("pivots"))
     if _scope_of(ref) is not root or not isinstance(root, exp.Update | exp.Delete):
@@ -82,6 +88,7 @@ def _own_filter(analysis: Analysis, ref: TableRef, catalog: Catalog, binder: Bin
 
 
 def _relation(ref: TableRef) -> str:
+    """Return a table reference as SQL for a FROM clause: `"schema"."table" AS "alias"`."""
     schema, table, alias = map(quote_identifier, (ref.table.schema, ref.table.name, ref.name))
     return f"{schema}.{table} AS {alias}"
 
@@ -129,6 +136,7 @@ def _equalities(analysis: Analysis, source: TableRef, ref: TableRef) -> Iterator
 
 
 def _scope_of(ref: TableRef) -> exp.Expr | None:
+    """Return the nearest SELECT, subquery, PIVOT, UPDATE or DELETE around a table reference, or None."""
     return ref.node.find_ancestor(exp.Select, exp.Subquery, exp.Pivot, exp.Update, exp.Delete)
 
 
@@ -144,11 +152,13 @@ def _join_conditions(root: exp.Expr) -> list[exp.Expr]:
 
 
 def _where(scope: exp.Expr) -> list[exp.Expr]:
+    """Return the ANDed conditions of a statement's WHERE clause, which are none if it has no WHERE."""
     where = scope.args.get("where")
     return conjuncts(where and where.this)
 
 
 def _is_of(node: exp.Expr, ref: TableRef) -> bool:
+    """Return whether a node is a column of the referenced table, unqualified or qualified by its alias."""
     return (
         isinstance(node, exp.Column)
         and not node.db

@@ -138,6 +138,7 @@ def _rows_of(
     sql: str,
     failure: Callable[[], Exception | None],
 ) -> ArrowRows:
+    """Wrap DuckDB's Arrow reader as `ArrowRows` with the names of `columns`, translating its errors."""
     names = [column.name for column in columns]
     schema = reader.schema
     is_renamed = schema.names != names
@@ -214,11 +215,12 @@ _Converter = Callable[[Any], Any] | None
 
 
 def _converted(values: Iterable[Any], convert: _Converter) -> Iterable[Any]:
+    """Apply a converter to every non-NULL value, or return the values as they are if there is none."""
     return values if convert is None else [None if value is None else convert(value) for value in values]
 
 
 def _converter(kind: pa.DataType) -> _Converter:
-    """Return the converter for the values of an Arrow type."""
+    """Return a function that adapts Python values to an Arrow type, or None if pyarrow accepts them as they are."""
     if kinds.is_struct(kind):
         names = [field.name for field in kind]
         parts = [_converter(field.type) for field in kind]
@@ -235,6 +237,7 @@ def _converter(kind: pa.DataType) -> _Converter:
 
 
 def _struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> dict[str, Any]:
+    """Convert a STRUCT value, given as a dict or tuple, to a dict of field values that pyarrow accepts."""
     items = value.values() if isinstance(value, dict) else value
     return {
         name: item if item is None or convert is None else convert(item)
@@ -243,19 +246,25 @@ def _struct(value: Any, names: Sequence[str], parts: Sequence[_Converter]) -> di
 
 
 def _text(value: Any) -> Any:
+    """Convert a UUID to a string, and return any other value unchanged."""
     return str(value) if isinstance(value, uuid.UUID) else value
 
 
 def _time(value: datetime.time) -> datetime.time:
+    """Strip the time zone from a time of day, since Arrow's time type has none."""
     return value.replace(tzinfo=None)
 
 
 def _date(value: datetime.date | str) -> Any:
+    """Convert `infinity` and `-infinity` to DuckDB's day numbers, and return other dates unchanged."""
     return _INFINITE[value] * (2**31 - 1) if isinstance(value, str) and value in _INFINITE else value
 
 
 def _timestamp(value: datetime.datetime | str) -> Any:
-    """Convert a timestamp. Infinite and nanosecond values arrive as strings (`storage/returning.Texts`)."""
+    """Convert an infinite or nanosecond timestamp from text (`storage/returning.Texts`) to an integer for Arrow.
+
+    A datetime is returned unchanged.
+    """
     if not isinstance(value, str):
         return value
     if value in _INFINITE:
@@ -264,6 +273,7 @@ def _timestamp(value: datetime.datetime | str) -> Any:
 
 
 def _interval(value: datetime.timedelta | str) -> Any:
+    """Convert a timedelta, or DuckDB's interval text, to Arrow's months, days and nanoseconds."""
     if isinstance(value, str):
         return _printed_interval(value)
     return pa.MonthDayNano([0, value.days, (value.seconds * 1_000_000 + value.microseconds) * 1000])
@@ -300,6 +310,7 @@ def _bignum(value: Any) -> bytes:
 
 
 def _is_bignum(kind: pa.DataType) -> bool:
+    """Return whether an Arrow type is the opaque extension type of DuckDB's BIGNUM."""
     return isinstance(kind, pa.OpaqueType) and kind.type_name == "bignum"
 
 

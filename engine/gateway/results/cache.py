@@ -108,6 +108,7 @@ class ResultCache:
             self._evict()
 
     def _evict(self) -> None:
+        """Evict the least recently used entries until the cache fits its capacity."""
         while self.used_bytes > self.size_bytes:
             self.used_bytes -= self._entries.popitem(last=False)[1][1]
             self.evictions += 1

@@ -77,6 +77,7 @@ def deduplicate_names(names: Iterable[str]) -> list[str]:
 
 
 def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | None) -> Any:
+    """Have DuckDB convert up to `count` rows (None: all) to a frame or arrays, via Arrow if necessary."""
     if count is None and result.waits_in_duckdb:
         return result.take_all(convert)
     table = result.fetch_arrow_table() if count is None else _fetch_up_to(result, count)
@@ -90,6 +91,7 @@ def _converted(result: Result, convert: Callable[[_Holder], Any], count: int | N
 
 
 def _fetch_up_to(result: Result, count: int) -> pa.Table:
+    """Fetch at most `count` more rows of a result as an Arrow table."""
     import pyarrow as pa
 
     schema, batches = result.fetch_record_batch().schema, []

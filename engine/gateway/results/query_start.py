@@ -53,7 +53,7 @@ plainly = Always(is_exact=True, is_plain=True)
 
 
 class QueryStart:
-    """An `QueryStart` starts a query and builds its result: call `run`, then `result`.
+    """A `QueryStart` starts a query and builds its result: call `run`, then `result`.
 
     `parsed` is passed to `duck.execute`. Without `wants_arrow`, rows are Python values. `names` overrides the column
     names. `failure` returns the underlying cause, if any, of an error that the connection raises.
@@ -117,6 +117,7 @@ class QueryStart:
         )
 
     def _named(self, columns: tuple[Column, ...]) -> tuple[Column, ...]:
+        """Return the columns under the names that the caller supplied, if it supplied any."""
         if self._names is None:
             return columns
         return tuple(replace(column, name=name) for column, name in zip(columns, self._names, strict=True))

@@ -200,7 +200,7 @@ class Result:
         return pa.Table.from_batches(self.batches(rows_per_batch), schema)
 
     def batches(self, rows_per_batch: int = ARROW_BATCH_ROWS) -> Iterator[pa.RecordBatch]:
-        """Yield the remaining rows as the batches of `fetch_record_batch`. Raises errors.Error."""
+        """Yield the remaining rows as Arrow record batches. Raises errors.Error."""
         while (batch := self._next_batch(rows_per_batch)) is not None:
             yield batch
 
@@ -326,6 +326,7 @@ class Result:
             self.running.interrupt = partial(self._interrupt_all, connection)
 
     def _interrupt_all(self, connection: duck.Connection) -> None:
+        """Interrupt the query on the connection, and any other producers of this result's rows."""
         duck.interrupt(connection)
         if self._interrupt is not None:
             self._interrupt()
@@ -363,12 +364,14 @@ class Result:
             self._end()
 
     def _check_open(self) -> None:
+        """Raise InterfaceError if the result is closed, or its deferred error if it has one."""
         if self._closed:
             raise InterfaceError("this result is closed")
         if self._failure is not None:
             raise self._failure
 
     def _check_values(self) -> None:
+        """Raise errors.Error if the result is closed, has failed, or can be read only as Arrow."""
         self._check_open()
         if self._arrow_only:
             raise InterfaceError(
@@ -531,6 +534,7 @@ class Result:
         return batch
 
     def _count_rows(self, count: int) -> None:
+        """Add fetched rows to the result's total and to the statement's statistics."""
         self._count += count
         if self.execution is not None:
             self.execution.rows += count

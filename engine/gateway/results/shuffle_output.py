@@ -27,8 +27,10 @@ _FAILED = "could not buffer rows for a join on other nodes"
 
 
 class ShuffleOutput:
-    """`ShuffleOutput` buffers shuffle output until `close`, spilling to `directory`. `rows` and `bytes` are its
-    size."""
+    """`ShuffleOutput` buffers partitioned rows until `close`, spilling to `directory`.
+
+    `rows` and `bytes` are its size.
+    """
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
@@ -64,6 +66,7 @@ class ShuffleOutput:
                 self._file.close()
 
     def _write(self, piece: bytes) -> tuple[int, int]:
+        """Append a piece to the spill file, which is created on first use, and return its offset and length."""
         try:
             if self._file is None:
                 self._file = tempfile.TemporaryFile(dir=self._directory)  # noqa: SIM115  (it lives as long as this)
@@ -75,6 +78,7 @@ class ShuffleOutput:
         return start, len(piece)
 
     def _read(self, start: int, length: int) -> bytes:
+        """Read a piece back from the spill file. Raises OperationalError if the output was closed."""
         with self._lock:  # A closed file's descriptor may have been reused.
             if self._is_closed or self._file is None:
                 raise rows_unavailable_error()

@@ -53,6 +53,7 @@ class SpilledRows:
         self._file.close()
 
     def _write(self, source: RowSource) -> None:
+        """Pickle all remaining rows of the source into the spill file, and rewind the file for reading."""
         try:
             while rows := source.fetchmany(BATCH_ROWS):
                 interruption.check()

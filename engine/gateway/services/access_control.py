@@ -158,7 +158,7 @@ class AccessControl:
         return bool(client.identity) and self.role_of(client) is None
 
     def require_login_role(self, client: Client) -> Role:
-        """Return a client's login role. Raises OperationalError (28000) if `role_of` finds none."""
+        """Return a client's login role. Raises OperationalError (28000) if it is gone or may no longer log in."""
         role = self.role_of(client)
         if role is None:
             raise OperationalError(
@@ -250,7 +250,7 @@ class AccessControl:
         return self.rules.role(client.role)
 
     def restricted_role(self, client: Client) -> Role | None:
-        """Return `current_role`, or None if the client has all privileges inside the database."""
+        """Return the role whose privileges must be checked, or None if the client has all of them in the database."""
         if self.is_unrestricted(client) or not (self.has_users or client.role):
             return None
         return self.current_role(client)
@@ -263,6 +263,11 @@ class AccessControl:
         return locked
 
     def _is_unrestricted_user(self, client: Client) -> bool:
+        """Return whether a client's login user is exempt from privilege checks, regardless of SET ROLE.
+
+        That is true of the embedding program, of a superuser, and of an anonymous client if file access is allowed and
+        no user exists.
+        """
         if client.protocol == EMBEDDED:
             return True
         if not client.user:
@@ -310,6 +315,7 @@ class AccessControl:
             self._keeps_out = True
 
     def _close_files(self) -> None:
+        """Create the macros that block file access, and disable extension autoloading unless `allow_files`."""
         with self._gateway.internal_connection() as connection:
             file_guard.create_blocking_macros(connection)
             if not self.allow_files:
@@ -346,7 +352,10 @@ class AccessControl:
 
 
 def _limits(rules: Access, user: str, current: str) -> _Limits:
-    """SET ROLE adds the limits and locked settings of a role, and lifts none of the user's."""
+    """Compute the effective limits and locked settings of a session user under its current role.
+
+    SET ROLE adds the limits and locked settings of a role, and lifts none of the user's.
+    """
     limit_ms = min(filter(None, map(rules.statement_limit_ms, (user, current))), default=None)
     concurrency = min(filter(None, map(rules.concurrency_limit, (user, current))), default=None)
     own = rules.find(user)
@@ -373,6 +382,7 @@ def _with_access(catalog: Catalog, changed: Access) -> Catalog:
 
 
 def _too_many(role: Role) -> OperationalError:
+    """Return the error (53300) for a role that has reached its connection limit."""
     return OperationalError(
         f'too many connections for role "{role.name}"',
         sqlstate="53300",

@@ -120,7 +120,7 @@ class PrimarySession(Protocol):
 
     @property
     def takes_rows(self) -> bool:
-        """Return whether the primary supports `hand_in`, which older versions do not."""
+        """Return whether the primary accepts rows uploaded with `hand_in`, which older versions do not."""
         ...
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:

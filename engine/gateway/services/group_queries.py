@@ -61,6 +61,7 @@ class _GroupQuery:
                 session.close()  # Otherwise the thread would keep waiting for a stalled process.
 
     def _run(self) -> None:
+        """Run the statement in a new session on the group, and store its rows or error in `answer`."""
         try:
             session = self._groups.open_session(self._group, Client(), self._timeout_s)
             try:

@@ -48,7 +48,7 @@ class MergedLogs:
     """This process always ships the log, because there is no other node."""
 
     def __init__(self, gateway: Archived, directory: Path) -> None:
-        """Use `begin` or `resume`."""
+        """Start timestamping WAL records and catalog saves. Callers use `begin` or `resume` instead."""
         self._gateway = gateway
         self._directory = directory
         self._folder = directory / FOLDER / "catalogs"
@@ -134,7 +134,7 @@ class MergedLogs:
         return WalRange(after, last, last, heapq.merge(catalogs, self._records(after, last)))
 
     def release(self, position: int) -> None:
-        """Release the latest `stretch`, which ended at `position`, once it is stored elsewhere."""
+        """Stop retaining the records of the latest `stretch`, which ended at `position` and is stored elsewhere."""
         self._released = position
         if self._read_to:
             self._log.keep_from(self._read_to + 1)
@@ -160,7 +160,10 @@ class MergedLogs:
         return self._clock.next_us()
 
     def _records(self, after: int, last: int) -> Iterator[Record]:
-        """Times are assigned under the log's lock, so every record up to `last` has been appended."""
+        """Fsync the WAL, and yield its records with a timestamp later than `after` and no later than `last`.
+
+        Times are assigned under the log's lock, so every record up to `last` has been appended.
+        """
         first, end = self._log.kept_from, self._log.last_sequence
         if end < first:
             return
@@ -199,6 +202,7 @@ class MergedLogs:
             self._catalogs.append((time_us, time_us, Kind.CATALOG, "", ((0, for_archive(data)),)))
 
     def _write(self, time_us: int, data: bytes) -> None:
+        """Durably write an encoded catalog version to the file named by its timestamp."""
         try:
             if not self._folder.exists():
                 self._folder.mkdir(0o700)
@@ -211,6 +215,7 @@ class MergedLogs:
             ) from None
 
     def _load_catalogs(self) -> None:
+        """Load the saved catalog versions at startup, and delete the newest if it never became the catalog file."""
         try:
             times = sorted(int(path.name) for path in self._folder.glob("[0-9]*"))
             kept = [(time_us, self._file(time_us).read_bytes()) for time_us in times]
@@ -225,4 +230,5 @@ class MergedLogs:
         ]
 
     def _file(self, time_us: int) -> Path:
+        """Return the path of the catalog version with this timestamp."""
         return self._folder / f"{time_us:020}"

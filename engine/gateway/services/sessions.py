@@ -43,7 +43,7 @@ class Client:
 
     @property
     def current_user(self) -> str:
-        """This is the name of the role whose privileges apply."""
+        """Return the name of the role whose privileges apply."""
         return self.role or self.user
 
 
@@ -159,7 +159,7 @@ class Sessions:
         return next((one for one in self.members() if _is_in(one, identifier)), None)
 
     def statement_of(self, identifier: str) -> str:
-        """Return the statement of the session that `find` finds, or an empty string."""
+        """Return the current or last statement of the session with this name or transaction id, or ""."""
         member = self.find(identifier)
         return "" if member is None else member.statement
 
@@ -179,5 +179,6 @@ def session_state(member: Member, *, waits: bool) -> str:
 
 
 def _is_in(member: Member, transaction_id: str) -> bool:
+    """Return whether a session's open transaction has this id."""
     transaction = member.transaction
     return transaction is not None and transaction.id == transaction_id

@@ -70,13 +70,13 @@ class SubscriptionControl(Protocol):
         """Run CREATE SUBSCRIPTION, and return before the tables are copied."""
 
     def refresh(self, name: str, user: str, *, copy_data: bool, resync: bool = False) -> Sequence[Notice]:
-        """Run ALTER SUBSCRIPTION … REFRESH PUBLICATION."""
+        """Run ALTER SUBSCRIPTION … REFRESH PUBLICATION, which updates the set of mirrored tables."""
 
     def verify(self, name: str) -> Sequence[VerifiedTable]:
         """Compare each table with the publisher's."""
 
     def set_stops_on_change(self, name: str, *, stops: bool) -> None:
-        """Set `on_schema_change`."""
+        """Set `on_schema_change`, which decides whether a schema change at the publisher stops the subscription."""
 
     def set_enabled(self, name: str, *, is_enabled: bool) -> None:
         """Enable a subscription, which also resumes after an error, or disable it so that nothing more is applied."""

@@ -33,6 +33,7 @@ def check_has_no_states(connection: duck.Connection, table: Table, stored: str) 
 
 
 def _described(connection: duck.Connection, table: str) -> list[Column]:
+    """Return a table's column names and types as DESCRIBE reports them."""
     return [Column(*row[:2]) for row in duck.rows(connection, f"DESCRIBE {table}")]
 
 
@@ -90,7 +91,7 @@ def typed_nulls(
 
 
 def typed_nulls_of(connection: duck.Connection, table: str) -> dict[str, str]:
-    """Return `typed_nulls` for a table."""
+    """Map the name of each aggregate state column of a table to a NULL expression of its type."""
     return typed_nulls(connection, f"FROM {table}", _described(connection, table))
 
 

@@ -78,11 +78,16 @@ def attached_text(fragment: Fragment, shard: int, stored: Callable[[Move, int], 
 
 
 def _computed(move: Move, shard: int) -> str:
+    """Return a subquery that computes inline the rows that a shuffle or broadcast would deliver to a shard."""
     where = "" if move.number_sql is None else f" WHERE {move.number_sql} = {shard}"
     return f"(SELECT * FROM ({union_of(move.source)}){where})"
 
 
 def _reads_most_of_many(fragment: Fragment) -> bool:
+    """Return whether a fragment reads over `MOST_BRANCHES` shards, and at least half of each table's shards.
+
+    A fragment with a `row_type` never qualifies.
+    """
     count = len(fragment.shards)
     if count <= MOST_BRANCHES or fragment.row_type:
         return False

@@ -46,6 +46,7 @@ class Index:
 
 
 def _place(table: Table, number: int = 0) -> list[str]:
+    """Return the [database, schema, name] under which DuckDB lists a table's shard, or its stub if distributed."""
     database = DATABASE if table.is_distributed else shard.alias(table.placements[number])
     return [database, table.schema, table.name]
 
@@ -61,7 +62,7 @@ def text_of(connection: duck.Connection, table: Table) -> str | None:
 
 
 def texts_of(connection: duck.Connection, tables: Sequence[Table]) -> dict[tuple[str, str], str | None]:
-    """Return `text_of` for local tables by their keys, with at most one pass over DuckDB's catalog."""
+    """Map the key of each local table to its CREATE TABLE text or None, reading DuckDB's catalog only once."""
     if len(tables) < 2:
         return {table.key: text_of(connection, table) for table in tables}
     query = "SELECT database_name, schema_name, table_name, sql FROM system.main.duckdb_tables()"
@@ -348,7 +349,7 @@ def record_ddl_commit(writer: ShardWriter, transaction: str) -> None:
 
 
 def last_committed(connection: duck.Connection) -> str:
-    """Return the transaction id last recorded by `record_ddl_commit`, or an empty string."""
+    """Return the id in the reference shard's marker of the last committed DDL transaction, or "" if there is none."""
     if not tables_with_prefix(connection, "duckraft", "committed"):
         return ""
     return str(duck.rows(connection, f"SELECT last FROM {shard.REFERENCE_ALIAS}.duckraft.committed")[0][0])

@@ -46,7 +46,10 @@ def begin_following(writer: ShardWriter, timeline: str) -> None:
 def advance_standby_position(
     writer: ShardWriter, timeline: str, before: ReplayPosition, after: ReplayPosition
 ) -> None:
-    """Advance the position. Raises errors.Error, or SerializationError if it is no longer `before`."""
+    """Update a standby's stored replay position on a timeline.
+
+    Raises errors.Error, or SerializationError if the position is no longer `before`.
+    """
     changed = writer.execute(
         f"UPDATE {_TABLE} SET position = ?, resume = ?, time_us = ? WHERE timeline = ? AND position = ?",
         [*astuple(after), timeline, before.position],

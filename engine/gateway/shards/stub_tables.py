@@ -50,7 +50,10 @@ def defining_table(table: Table) -> str:
 
 
 def numbered_name(table: Table) -> str:
-    """Return the bare name of `numbered_view`. It is in `main` so that a temporary view can shadow it."""
+    """Return the bare name of a distributed table's view with `rowid`.
+
+    The view is in `main` so that a temporary view can shadow it.
+    """
     return f"{rows_name(table)} with rowid"
 
 
@@ -65,13 +68,15 @@ def with_rowid(table: Table) -> Table:
 
 
 def index_names(made_by: Sequence[str]) -> set[str]:
-    """Return the lowercase index names in a `DistributedTable.made_by`."""
+    """Return the lowercase names of the indexes that a distributed table's DDL statements create."""
     return {object_name(sql, "INDEX")[-1].lower() for sql in made_by if sql.startswith(_CREATE_INDEX)}
 
 
 def has_states(one: DistributedTable) -> bool:
-    """Return whether a table has aggregate state columns, judging by the DDL from
-    `aggregate_states.create_statements`."""
+    """Return whether a distributed table has aggregate state columns.
+
+    This recognizes the DDL from `aggregate_states.create_statements`.
+    """
     return any(sql.startswith("ALTER TABLE") and "to_aggregate_state" in sql for sql in one.made_by)
 
 
@@ -122,6 +127,7 @@ def drop(connection: duck.Connection, table: Table) -> None:
 
 
 def _schema(table: Table) -> str:
+    """Return the qualified name of the schema that holds a table's stub."""
     return f"{DATABASE}.{quote_identifier(table.schema)}"
 
 

@@ -37,7 +37,7 @@ class AlertBoard:
     def note(
         self, rule: AlertRule, evaluation: Evaluation, now: float, *, is_silenced: bool
     ) -> AlertEvent | None:
-        """Apply a rule's evaluation, and return the event to send, if any."""
+        """Update an alert's state and history from an evaluation, and return the event to send, if any."""
         with self._lock:
             after, event = next_state(rule, self.state(rule.key), evaluation, now, is_silenced=is_silenced)
             self._known[rule.key] = Entry(rule.name, rule.level, after)

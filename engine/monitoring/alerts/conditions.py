@@ -65,7 +65,10 @@ class Conditions:
         self._sessions: dict[str, AlertSession] = {}
 
     def look(self, rule: AlertRule, *, patiently: bool = False) -> Evaluation:
-        """Evaluate a rule's condition. `patiently` selects the longer timeout."""
+        """Run a rule's condition as its owner, and return its truth and compared value, or its error.
+
+        `patiently` selects the longer timeout.
+        """
         limit_s = PATIENT_LIMIT_S if patiently else LIMIT_S
         try:
             session = self._session(rule.owner)
@@ -95,6 +98,7 @@ class Conditions:
         self._sessions.clear()
 
     def _session(self, owner: str) -> AlertSession:
+        """Return the cached read-only session of a rule's owner, opening a new one if it is missing or closed."""
         known = self._sessions.get(owner)
         if known is None or known.closed:
             known = self._open(owner)

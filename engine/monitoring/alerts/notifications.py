@@ -90,6 +90,7 @@ class Notifications:
         return outcomes
 
     def _sender(self) -> Webhook:
+        """Return the background webhook sender, which is created on first use."""
         with self._lock:
             if self._webhook is None:
                 from .webhook import Origin, Webhook
@@ -130,6 +131,7 @@ class _CallbackWorker:
             self._thread.join(_LAST_S)
 
     def _run(self) -> None:
+        """Pass each queued event to the callback until `close`, and log the callback's exceptions."""
         while (event := self._waiting.get()) is not None:
             try:
                 self._callback(event)

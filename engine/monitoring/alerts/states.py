@@ -131,6 +131,7 @@ def _true_since(before: AlertState | None, evaluation: Evaluation, now: float) -
 
 
 def _message(rule: AlertRule, value: str | None) -> str:
+    """Return an alert's message, or else its condition, with the compared value substituted or appended."""
     text = rule.message or rule.condition
     if value is None or VALUE in text:
         return text.replace(VALUE, value or "…")

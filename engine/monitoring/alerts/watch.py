@@ -55,8 +55,10 @@ class AlertWatch:
         """This returns the webhook URL. A cluster takes it from a cluster setting."""
         self.notifications = Notifications(lambda: self.webhook_url(), self._record_undelivered)
         self.is_on_duty: Callable[[], bool] = lambda: True
-        """This returns whether this node evaluates the rules. In a cluster one node does, except for
-        `PER_NODE_RULES`."""
+        """This returns whether this node evaluates the rules, as one node per cluster does.
+
+        Every node evaluates `PER_NODE_RULES` regardless.
+        """
         self.share: Callable[[], None] = lambda: None
         """A cluster node sets this callback, which runs after possible board changes and before notifications."""
         self.inactive_rules: Callable[[], Collection[str]] = lambda: ()
@@ -120,6 +122,7 @@ class AlertWatch:
         self.notifications.close()
 
     def _run(self) -> None:
+        """Evaluate the due rules in rounds until `close`, logging any error. This is the alert thread's loop."""
         conditions = self._conditions
         if conditions is None:
             return
@@ -131,7 +134,7 @@ class AlertWatch:
         conditions.close()
 
     def _tick(self, conditions: Conditions) -> None:
-        """Evaluate the rules that are due."""
+        """Evaluate the alert rules that are due, update the board, and send the resulting notifications."""
         rules = self.rules()
         if is_on_duty := self.is_on_duty():
             for over in self.board.keep(rules.keys(), time.time()):
@@ -165,30 +168,37 @@ class AlertWatch:
         self._share()
 
     def _inactive_rules(self) -> Collection[str]:
+        """Return the keys of the built-in rules that are known to be false, or none if that check fails."""
         try:
             return self.inactive_rules()
         except (Error, OSError):
             return ()  # The affected rules will fail and report the error.
 
     def _is_for_me(self, key: str) -> bool:
+        """Return whether this node evaluates a rule: either the rule is per node, or this node evaluates all rules."""
         return key in PER_NODE_RULES or self.is_on_duty()
 
     def _share(self) -> None:
+        """Send the alert board to the other nodes, if this node evaluates the rules."""
         if self.is_on_duty():
             self.share()
 
     def _is_in(self, key: str, wanted: State) -> bool:
+        """Return whether an alert has been evaluated and is now in the given state."""
         state = self.board.state(key)
         return state is not None and state.state is wanted
 
     def _record_undelivered(self, event: AlertEvent, why: str) -> None:
+        """Log a failed webhook delivery, and add an `undelivered` event to the alert history."""
         log.warning("alert %s: %s", event.name, why)
         recorded = replace(event, at=time.time(), event=AlertEventKind.UNDELIVERED, message=why)
         self.board.record(recorded)
 
     def _notify(self, event: AlertEvent) -> None:
+        """Share the board with the other nodes, and then send an event to the log, callbacks and webhook."""
         self._share()
         self.notifications.tell(event)
 
     def _period_s(self, rule: AlertRule) -> float:
+        """Return the seconds between a rule's evaluations: a fifth of its FOR duration, from `often_s` to a minute."""
         return min(max(rule.for_ms / 1000 / EVALUATIONS_PER_DURATION, self.often_s), SELDOM_S)

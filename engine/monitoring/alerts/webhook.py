@@ -50,6 +50,7 @@ class _NoRedirects(HTTPRedirectHandler):
     """This handler treats redirects as failures, because a redirected POST becomes a GET without the payload."""
 
     def redirect_request(self, *_: Any, **__: Any) -> None:
+        """Refuse the redirect, so that urllib raises HTTPError."""
         return None
 
 
@@ -95,6 +96,7 @@ class Webhook:
             self._thread.join(_LAST_S)
 
     def _run(self) -> None:
+        """Post queued events one at a time until shutdown, retrying failures and reporting the first of a series."""
         while (event := self._next()) is not None:
             url = self._url()
             # If the URL has been removed, the event counts as delivered.
@@ -182,6 +184,7 @@ def _common(found: Sequence[dict[str, str]]) -> dict[str, str]:
 
 
 def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
+    """Convert an event to one entry in the `alerts` list of an Alertmanager message."""
     is_over = event.event is AlertEventKind.RESOLVED
     labels = {"alertname": event.name, "severity": event.level.value, "job": "duckraft"}
     if origin.cluster:
@@ -203,6 +206,7 @@ def _alert(event: AlertEvent, origin: Origin) -> dict[str, Any]:
 
 
 def _iso_timestamp(seconds: float) -> str:
+    """Format Unix seconds as an ISO 8601 timestamp in UTC that ends in `Z`."""
     return datetime.fromtimestamp(seconds, UTC).isoformat().replace("+00:00", "Z")
 
 

@@ -21,7 +21,7 @@ Usage = Mapping[str, tuple[float, float]]
 
 
 def usage() -> Usage:
-    """Return the current CPU usage under each limit."""
+    """Return (CPU seconds used so far, cores available) for the host and for each cgroup quota."""
     import psutil  # Imported lazily: few programs move rows.
 
     try:
@@ -34,6 +34,7 @@ def usage() -> Usage:
 
 
 def _quotas() -> Iterator[tuple[str, tuple[float, float]]]:
+    """Yield (path, (CPU seconds used, cores allowed)) for each cgroup that limits this process's CPU."""
     for group, version in control_groups("cpu"):
         with suppress(OSError, KeyError, ValueError):  # Without a limit, the file contains "max".
             if version == 2:

@@ -42,7 +42,10 @@ class Phases:
 
 
 def place_aggregate(planning: PlanningContext, node: Aggregate, child: Placed, *, is_final: bool) -> Placed:
-    """Place an aggregate over its placed input. `is_final` means that no join follows."""
+    """Plan an aggregate in place if no group spans locations, else in two phases or after moving its rows.
+
+    `is_final` means that no join follows.
+    """
     if child.placement.keeps_together(node.common_keys):
         return _local(node, child)
     phases = split(planning, node, child.placement)
@@ -86,6 +89,7 @@ def _gains_nothing(
 
 
 def _local(node: Aggregate, child: Placed) -> Placed:
+    """Place an aggregate where its input already is, without any exchange."""
     placement = child.placement.renamed({key: key for key in node.common_keys})
     return Placed(node.with_inputs([child.node]), placement if node.is_deterministic else placement.once())
 
@@ -136,6 +140,7 @@ def by_distinct_argument(
 
 
 def _needs_distinct_values(call: Call) -> bool:
+    """Return whether an aggregate call has a DISTINCT that affects its result, unlike in `min` or `max`."""
     return call.is_distinct and call.name not in IDEMPOTENT
 
 
@@ -186,10 +191,12 @@ def _defer(planning: PlanningContext, column: Column, call: Call, phases: Phases
 
 
 def _typed(planning: PlanningContext, value: Expr) -> Column:
+    """Create a plan column with an expression's type and collation, to hold its value."""
     return planning.columns.new("value", _type_of(planning, value), value.collation)
 
 
 def _type_of(planning: PlanningContext, value: Expr) -> str:
+    """Return an expression's SQL type, asking DuckDB if the text does not show it."""
     return value.type or planning.environment.types(over_nulls(value))[0]
 
 
@@ -255,5 +262,6 @@ def _average(planning: PlanningContext, node: Aggregate, call: Call, column: Col
 
 
 def _filled(template: str, values: Sequence[Expr]) -> Expr:
+    """Build an expression from an SQL template, with `values` in place of {0}, {1} and so on."""
     texts = template.format(*(f"\0{at}\0" for at in range(len(values)))).split("\0")
     return term("", "(", *(values[int(text)] if at % 2 else text for at, text in enumerate(texts)), ")")

@@ -125,6 +125,7 @@ class Estimator:
         return min(1.0, self.distinct(join.right, (key.right for key in join.keys)) / left)
 
     def _count(self, node: Node) -> float:
+        """Estimate an operator's output rows from table statistics or its inputs' estimates, without caching."""
         match node:
             case Scan():
                 return self._statistics.rows(node.table)
@@ -152,6 +153,7 @@ class Estimator:
         return self.rows(node.inputs[0])
 
     def _selectivity(self, node: Filter) -> float:
+        """Estimate the fraction of rows that a filter keeps: measured over a table, else guessed; 1 for a bound."""
         if self._is_bound:
             return 1.0
         if (found := _on_table(node)) is not None:
@@ -161,6 +163,7 @@ class Estimator:
         return _guess(node.conditions)
 
     def _joined(self, join: Join) -> float:
+        """Estimate a join's output rows from its kind, its inputs' sizes and their distinct key counts."""
         left, right = self.rows(join.left), self.rows(join.right)
         if join.kind is JoinKind.SEMI:
             return left * self.matching_share(join)
@@ -174,6 +177,7 @@ class Estimator:
         return max(matches, left, right if join.kind is JoinKind.FULL else 0)
 
     def _combinations(self, node: Node, wanted: frozenset[Expr]) -> float:
+        """Estimate, without caching, the distinct combinations of expressions in an operator's output."""
         match node:
             case Extend():
                 return self.distinct(node.child, (substitute(one, node.values) for one in wanted))
@@ -245,9 +249,14 @@ class Estimator:
         return join.left, join.right, {key.left: key.right for key in join.keys}
 
     def _is_small(self, scan: Scan) -> bool:
+        """Return whether a table has at most `_SMALL_TABLE_ROWS` rows, so that distinct counts use its filters."""
         return self.rows(scan) <= _SMALL_TABLE_ROWS
 
     def _measured(self, scan: Scan, wanted: Collection[Expr], condition: str) -> float | None:
+        """Measure the distinct combinations of expressions in the table rows that satisfy `condition`.
+
+        Return None if they include the primary key, are volatile, or cannot be measured.
+        """
         named = {scan.names[one] for one in wanted if isinstance(one, Column)}
         is_unique = bool(scan.table.primary_key) and named >= set(scan.table.primary_key)
         if is_unique or any(one.traits & Trait.VOLATILE for one in wanted):
@@ -256,14 +265,17 @@ class Estimator:
 
 
 def _guess(conditions: Iterable[Expr]) -> float:
+    """Guess the fraction of rows that pass all conditions, from a fixed selectivity per operator."""
     return prod(_SELECTIVITY.get(op_of(one), _OTHER_SELECTIVITY) for one in conditions if one.columns)
 
 
 def _is_on(scan: Scan, expressions: Iterable[Expr]) -> bool:
+    """Return whether the expressions read only columns of this table scan."""
     return all(one.columns <= scan.columns for one in expressions)
 
 
 def _writer(scan: Scan) -> Callable[[Expr], str]:
+    """Return a function that renders an expression as SQL with the scanned table's own column names."""
     return lambda expression: sql_of(expression, lambda column: quote_identifier(scan.names[column]))
 
 

@@ -56,6 +56,7 @@ def decorrelate(query: Query) -> Query:
 
 
 def _inlined(query: Query) -> Query:
+    """Inline each CTE that is read exactly once, and drop those that are never read."""
     def references(node: Node) -> list[str]:
         if isinstance(node, Reference):
             return [node.name]
@@ -78,11 +79,12 @@ def _inlined(query: Query) -> Query:
 
 
 def _is_domain(node: Node) -> bool:
+    """Return whether a node reads a correlated subquery's domain, the distinct values of its outer columns."""
     return isinstance(node, Reference) and node.name.startswith(DOMAIN)
 
 
 def _decorrelated(node: Node, guarded: set[str], *, may_fail: bool) -> Node:
-    """Decorrelate a subtree.
+    """Rewrite the correlated subqueries in a subtree as plain joins, by eliminating their domains where possible.
 
     `may_fail` means that an operator above can fail on rows that only a domain excludes. `guarded` collects the CTEs
     read below such an operator.
@@ -126,6 +128,7 @@ def _substituted(conditions: Sequence[Expr], values: dict[Column, Expr]) -> list
 
 
 def _product(relations: Sequence[Node]) -> Node:
+    """Return the cross product of relations, as a left-deep tree of inner joins without conditions."""
     return reduce(lambda left, right: Join(JoinKind.INNER, left, right), relations)
 
 

@@ -44,6 +44,7 @@ def steps(nodes: Sequence[Node]) -> str:
 
 
 def _step(node: Node) -> str:
+    """Return EXPLAIN's word for an operator, such as `join` or `partial aggregate`, or "" if it is not shown."""
     if isinstance(node, Aggregate):
         return ("partial " if node.is_partial else "") + ("aggregate" if node.calls else "distinct")
     if isinstance(node, SetOperation):

@@ -61,7 +61,10 @@ class Distribution:
         return replace(self._query, root=root.node, ctes=ctes)
 
     def _place(self, node: Node, wanted: frozenset[Column], *, is_final: bool = False) -> Placed:
-        """Place a subtree. `is_final` means that no join is above it, so rows may be combined at the coordinator."""
+        """Decide where each operator of a subtree runs, and insert the exchanges that this needs.
+
+        `is_final` means that no join is above it, so rows may be combined at the coordinator.
+        """
         match node:
             case Scan():
                 placed = self._scan(node, ())
@@ -87,6 +90,7 @@ class Distribution:
         return Placed(placed.node, placement, node)
 
     def _scan(self, scan: Scan, conditions: Sequence[Expr]) -> Placed:
+        """Select a scan's shards by its conditions, and place it as replicated, at one location or partitioned."""
         planning, table = self.planning, scan.table
         found = route(scan, conditions, planning.environment)
         node = replace(scan, route=found)
@@ -105,6 +109,7 @@ class Distribution:
         return Placed(node, placement)
 
     def _source(self, node: Source) -> Placed:
+        """Place a non-table source: at the coordinator, with its recursive CTE, or replicated everywhere."""
         if node.site is Site.COORDINATOR:
             return Placed(node, Placement(Kind.SINGLE, (COORDINATOR,)))
         if node.site is Site.RECURSION:
@@ -112,6 +117,7 @@ class Distribution:
         return Placed(node, Placement(Kind.REPLICATED, self.planning.everywhere))
 
     def _reference(self, node: Reference) -> Placed:
+        """Place a read of a shared CTE. The first read places the CTE itself, with the columns of all its readers."""
         if node.name not in self.planning.shared:
             read = (one for one in self._query.walk() if isinstance(one, Reference) and one.name == node.name)
             wanted = frozenset(column for one in read for column in one.outputs.values())
@@ -119,6 +125,9 @@ class Distribution:
         return self.planning.read(node)
 
     def _unary(self, node: Unary, wanted: frozenset[Column], *, is_final: bool) -> Placed:
+        """Place a single-input operator with its input, moving rows first if a window, DISTINCT, sort or sample needs
+        it.
+        """
         planning, needed = self.planning, node.needs(wanted) & node.child.columns
         if isinstance(node, Filter) and isinstance(node.child, Window) and not node.traits:
             return self._window(node.child, needed, node.conditions, is_final=is_final).under(node)
@@ -138,6 +147,7 @@ class Distribution:
         return child.under(node)
 
     def _aggregate(self, node: Aggregate, wanted: frozenset[Column], *, is_final: bool) -> Placed:
+        """Place an aggregate and its input, aggregating below joins or per DISTINCT argument if that moves less."""
         planning = self.planning
         if (eager := eager_of(planning, node)) is None:
             child = self._input(node, node.needs(wanted) & node.child.columns, is_final=is_final)
@@ -156,6 +166,7 @@ class Distribution:
         return joined if planning.cost(joined.exchanges) < planning.cost(added) else whole
 
     def _input(self, node: Unary, needed: frozenset[Column], *, is_final: bool) -> Placed:
+        """Place an operator's input, and move it to the coordinator if the operator needs the session."""
         child = self._place(node.child, needed, is_final=is_final)
         if node.traits & Trait.PINNED:
             return self.planning.at_coordinator(child, needed, "a function needs the session")
@@ -168,7 +179,10 @@ class Distribution:
     def _window(
         self, node: Window, wanted: frozenset[Column], conditions: Sequence[Expr], *, is_final: bool
     ) -> Placed:
-        """Place a window operator. `conditions` are the filters directly above it."""
+        """Place a window operator, first bringing each partition's rows together if they span locations.
+
+        `conditions` are the filters directly above it. A bound on a rank among them is also applied before rows move.
+        """
         needed = node.needs(wanted) & node.child.columns
         child = self._input(node, needed, is_final=is_final)
         if not child.placement.keeps_together(node.partition):
@@ -201,6 +215,7 @@ class Distribution:
         return sorted_(child).under(node)
 
     def _set_operation(self, node: SetOperation, *, is_final: bool) -> Placed:
+        """Place a set operation: a UNION ALL stays partitioned if it can, and any other runs at one location."""
         is_final = is_final and not node.recursion
         branches = [self._place(below, frozenset(own), is_final=is_final) for below, own in node.branches]
         spread = [one.placement for one in branches if one.placement.is_partitioned]
@@ -212,6 +227,10 @@ class Distribution:
         return self._at_one_place(node, branches)
 
     def _at_one_place(self, node: SetOperation, branches: Sequence[Placed]) -> Placed:
+        """Place a set operation where all its inputs are available, gathering those that are elsewhere.
+
+        Raises UnsupportedError if each step of a recursion would need new volatile values from the groups.
+        """
         planning = self.planning
         places, moved = planning.everywhere, list(branches)
         # Inputs that cannot move determine the location.

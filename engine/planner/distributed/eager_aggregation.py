@@ -94,6 +94,7 @@ def eager_of(planning: PlanningContext, node: Aggregate) -> EagerAggregation | N
 
 
 def _inlined(call: Call, values: dict[Column, Expr]) -> Call:
+    """Substitute the definitions of computed columns into an aggregate call's arguments, ORDER BY and FILTER."""
     if call.name == "grouping":
         return call
     return replace(

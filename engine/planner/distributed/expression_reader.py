@@ -149,6 +149,10 @@ class ExpressionReader:
         return tokens.behind(at)
 
     def _parenthesis(self, at: int, items: list[Item]) -> None:
+        """Parse the parentheses at `at` into `items`, as an IN list, a call's arguments or a subexpression.
+
+        A subquery raises UnsupportedError.
+        """
         tokens = self._tokens
         inside, before = tokens.inside(at), items[-1] if items else None
         if tokens[at + 1] in ("SELECT", "WITH"):
@@ -162,6 +166,7 @@ class ExpressionReader:
             items.append(_combined(self._items(inside), is_enclosed=True))
 
     def _collated(self, at: int, items: list[Item]) -> int:
+        """Wrap the last item in the COLLATE whose name starts at `at`, and return the index after the name."""
         end = at + 1
         while self._tokens[end] == ".":
             end += 2
@@ -173,6 +178,7 @@ class ExpressionReader:
         return end
 
     def _special(self, word: str, inside: Span) -> Expr:
+        """Parse a CAST, TRY_CAST, GROUPING or `unnest`. The last two are extracted and replaced by a column."""
         if word == "GROUPING":
             return self._aggregate(Call("grouping", word, self.read_list(inside)))
         if word == "unnest":
@@ -219,6 +225,10 @@ class ExpressionReader:
         return self._scalar(name, function, arguments, is_consistent=known is None or known.consistent), end
 
     def _scalar(self, name: str, function: str, arguments: Sequence[Expr], *, is_consistent: bool) -> Expr:
+        """Build a scalar function call, marking it if it can fail, is volatile or needs the session.
+
+        A call that is constant within the statement, such as `now()`, is evaluated to a literal.
+        """
         if name in _INFIX and len(arguments) == 2 and not function.startswith(SYSTEM):
             return term(name, "(", arguments[0], f" {name} ", arguments[1], ")")
         if _can_fail(name, arguments):
@@ -234,6 +244,10 @@ class ExpressionReader:
         return call
 
     def _aggregate(self, call: Call) -> Column:
+        """Extract an aggregate call from its expression, and return the typed column that stands for its result.
+
+        Raises UnsupportedError for `bitstring_agg` without bounds.
+        """
         if call.name == "bitstring_agg" and len(call.arguments) == 1:
             raise UnsupportedError("bitstring_agg without bounds needs the statistics of a whole column")
         if call.name in ("count", "count_star", "grouping") and not call.suffix:
@@ -291,6 +305,7 @@ def _combined(items: Sequence[Item], *, is_enclosed: bool) -> Expr:
 
 
 def _generic(items: Sequence[Item], *, is_enclosed: bool) -> Term:
+    """Join operands and tokens into an opaque expression, in parentheses if `is_enclosed`."""
     return term("", "(", *_spaced(items), ")") if is_enclosed else term("", *_spaced(items))
 
 

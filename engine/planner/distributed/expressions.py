@@ -276,6 +276,7 @@ def rejects_nulls(condition: Expr, columns: frozenset[Column]) -> bool:
 
 
 def _is_null_with(expression: Expr, columns: frozenset[Column]) -> bool:
+    """Return whether an expression is certainly NULL when all these columns are NULL."""
     if isinstance(expression, Column):
         return expression in columns
     return expression.op in _STRICT and any(_is_null_with(one, columns) for one in expression.arguments)

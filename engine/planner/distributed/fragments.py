@@ -47,7 +47,10 @@ Consumer = Exchange | str | None
 
 
 def cut(query: Query, environment: Environment, catalog_version: int, estimator: Estimator | None) -> Plan:
-    """Build the plan of a query whose exchanges are placed. `estimator` adds sizes and hints for EXPLAIN."""
+    """Cut a placed query at its exchanges into the SQL fragments, moves and merge SQL of a `Plan`.
+
+    `estimator` adds sizes and hints for EXPLAIN.
+    """
     return _Cutter(query, environment, estimator).plan(catalog_version)
 
 
@@ -60,6 +63,7 @@ def _within(top: Node) -> Iterator[Node]:
 
 
 class _Cutter:
+    """A `_Cutter` splits one placed query at its exchanges, and writes each fragment as SQL."""
     def __init__(self, query: Query, environment: Environment, estimator: Estimator | None) -> None:
         self._query = query
         self._environment = environment
@@ -81,6 +85,7 @@ class _Cutter:
                 self._visit(query.ctes[name], reader)
 
     def _visit(self, top: Node, fragment: Consumer) -> None:
+        """Record which fragments read each CTE and its columns, and where the source of each exchange runs."""
         for node in _within(top):
             if isinstance(node, Reference):
                 self._readers[node.name][fragment] = None
@@ -90,6 +95,7 @@ class _Cutter:
                 self._visit(node.child, node)
 
     def plan(self, catalog_version: int) -> Plan:
+        """Write the coordinator's merge SQL and the fragments below it, and return them as a `Plan`."""
         query = self._query
         pieces, _ = self._written(None, query.root, query.outputs, [*map(quote_identifier, query.names)])
         merge = tuple(piece for piece in pieces if isinstance(piece, str | FragmentSlot))
@@ -153,6 +159,10 @@ class _Cutter:
         return [slots[int(part)] if at % 2 else part for at, part in enumerate(texts)], writer
 
     def _slot(self, node: Scan | Exchange | Reference, places: Places) -> Piece | FragmentSlot:
+        """Return the placeholder for a table, CTE or exchange in a fragment's SQL, building its source fragment.
+
+        Identical exchanges share one move.
+        """
         if isinstance(node, Scan):
             return TableSlot(node.table)
         if isinstance(node, Reference):
@@ -196,6 +206,7 @@ class _Cutter:
     def _fragment(
         self, fragment: Exchange | str, top: Node, columns: Sequence[Column]
     ) -> tuple[Fragment, Writer]:
+        """Build the `Fragment` that feeds an exchange or CTE, and return it with the writer that named its columns."""
         pieces, writer = self._written(fragment, top, columns)
         nodes, estimator, coordinator = self._nodes(fragment), self._estimator, self._environment.group_count
         row = ", ".join(f"{typed_null(column)} AS {writer.label(column)}" for column in columns)
@@ -223,8 +234,10 @@ def _is_exact(node: Node) -> bool:
 
 
 def _moved(source: Fragment) -> str:
+    """Return the name of the move that carries a fragment's rows, such as `move_2` for `fragment_2`."""
     return source.name.replace("fragment", "move")
 
 
 def _routes(nodes: Iterator[Node] | Sequence[Node]) -> tuple[TableRoute, ...]:
+    """Return the shard selection of each table scan among these operators."""
     return tuple(node.route for node in nodes if isinstance(node, Scan) and node.route is not None)

@@ -80,7 +80,10 @@ class _Rank(NamedTuple):
 
 
 def place_join(planning: PlanningContext, join: Join, wanted: frozenset[Column]) -> Placed:
-    """Place a join of any kind. An inner join is placed together with its adjacent inner joins."""
+    """Place a join's inputs, and add the cheapest exchanges that bring matching rows together.
+
+    An inner join is placed together with its adjacent inner joins.
+    """
     if is_inner_join(join):
         return place_inner_joins(planning, join, wanted)
     needed = join.needs(wanted)
@@ -114,7 +117,10 @@ def _fenced(planning: PlanningContext, placed: Placed) -> Placed:
 def place_inner_joins(
     planning: PlanningContext, join: Join, wanted: frozenset[Column], eager: EagerAggregation | None = None
 ) -> Placed:
-    """Place a tree of inner joins. `eager` is an aggregate above it, whose first phase may be pushed into it."""
+    """Choose the join order and the exchanges for a tree of inner joins.
+
+    `eager` is an aggregate above it, whose first phase may be pushed into it.
+    """
     graph = flatten(join)
     aliases = {column: value for column, value in graph.aliases.items() if column in wanted}
     wanted |= columns_of(aliases.values())
@@ -134,7 +140,7 @@ def join_members(
     wanted: frozenset[Column],
     eager: EagerAggregation | None = None,
 ) -> Placed:
-    """Place the inner join of already placed inputs."""
+    """Inner-join already placed inputs: in place if they are co-located, and otherwise the cheapest pair first."""
     joined = _colocated(members, conditions) or _ordered(planning, members, conditions, wanted, eager)
     may_be_moved = any(isinstance(one, Exchange | Reference) for one in joined.node.walk())
     if may_be_moved and len(members) > 2 and not planning.needs_statistics:
@@ -257,6 +263,7 @@ def _aligned(
 def _rank(
     planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> _Rank:
+    """Rank a candidate for the next join by its exchange cost plus the bytes that it adds. The lowest goes first."""
     estimator, cost = planning.estimator, _cheapest(planning, join, left, right, wanted).cost
     larger = max(left, right, key=lambda one: estimator.rows(one.node))
     share = estimator.rows(join) / estimator.rows(larger.node)
@@ -299,6 +306,7 @@ def _with_reduction(
 
 
 def _mirrored(join: Join, left: Placed, right: Placed) -> Join:
+    """Return the semi join of the right input with the left, to estimate the share of right rows that match."""
     return Join(JoinKind.SEMI, right.node, left.node, join.conditions)
 
 
@@ -333,6 +341,7 @@ def _push_down_semi_join(semi: Join) -> Node:
 def _cheapest(
     planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> _Option:
+    """Return the way to run a join whose exchanges cost least. Raises UnsupportedError if there is none."""
     if not (options := _options(planning, join, left, right, wanted)):
         raise UnsupportedError("the inputs of a join cannot be brought to one place")
     return min(options, key=lambda option: option.cost)
@@ -341,6 +350,7 @@ def _cheapest(
 def _options(
     planning: PlanningContext, join: Join, left: Placed, right: Placed, wanted: frozenset[Column]
 ) -> list[_Option]:
+    """List the ways to run a join, with costs: in place if possible, else each valid broadcast, shuffle or gather."""
     if (joined := _in_place(join, left, right)) is not None:
         return [_Option(joined, 0.0)]
     return [
@@ -353,6 +363,10 @@ def _options(
 def _added_cost(
     planning: PlanningContext, before: Sequence[Placed], after: Sequence[Placed], joined: Placed
 ) -> float:
+    """Return the cost in bytes of the exchanges added to a join's inputs.
+
+    Moving replicated rows is penalized, and so is joining partitioned inputs at a single location.
+    """
     cost = 0.0
     for old, new in zip(before, after, strict=True):
         added = [one for one in new.exchanges if one not in old.exchanges]
@@ -440,10 +454,12 @@ def _in_place(join: Join, left: Placed, right: Placed) -> Placed | None:
 
 
 def _covers(copies: Placement, parts: Placement) -> bool:
+    """Return whether one input is replicated at every location over which the other is partitioned."""
     return copies.kind is Kind.REPLICATED and set(copies.places) >= set(parts.places)
 
 
 def _co_partitioned(join: Join, left: Placement, right: Placement) -> Placement | None:
+    """Return a join's placement if both inputs are partitioned alike on its join keys, otherwise None."""
     scheme = left.scheme
     if scheme is None or right.scheme is None or not scheme.matches(right.scheme):
         return None

@@ -99,6 +99,7 @@ class Scan(Node):
 
     @property
     def made(self) -> Iterable[Column]:
+        """Return the table columns that the scan outputs."""
         return self.names
 
 
@@ -125,10 +126,12 @@ class Source(Node):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the relation's SQL, such as a table function call, as the source's only expression."""
         return (self.relation,)
 
     @property
     def made(self) -> Iterable[Column]:
+        """Return the columns that the source outputs."""
         return self.outputs
 
 
@@ -141,6 +144,7 @@ class Reference(Node):
 
     @property
     def made(self) -> Iterable[Column]:
+        """Return this reference's own copies of the CTE's columns."""
         return self.outputs
 
 
@@ -152,9 +156,11 @@ class Unary(Node):
 
     @property
     def inputs(self) -> tuple[Node, ...]:
+        """Return the child as the operator's only input."""
         return (self.child,)
 
     def with_inputs(self, inputs: Sequence[Node]) -> Node:
+        """Return a copy of the operator over a new child, or the operator itself if the child is the same."""
         return self if inputs[0] is self.child else replace(self, child=inputs[0])
 
 
@@ -166,6 +172,7 @@ class Filter(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the filter's conditions."""
         return self.conditions
 
 
@@ -177,10 +184,12 @@ class Compute(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the expressions that compute the added columns."""
         return self.values.values()
 
     @property
     def made(self) -> Iterable[Column]:
+        """Return the computed columns that the operator adds to its input's."""
         return self.values
 
 
@@ -208,10 +217,12 @@ class Lateral(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the table function call that is evaluated for each row."""
         return (self.call,)
 
     @property
     def made(self) -> Iterable[Column]:
+        """Return the columns that the table function adds to each row."""
         return self.outputs
 
 
@@ -251,14 +262,17 @@ class Aggregate(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the grouping keys and the aggregate calls."""
         return (*self.keys, *(call.expression for call in self.calls.values()))
 
     @cached_property
     def columns(self) -> frozenset[Column]:
+        """Return the output columns, which are only the grouping keys and the aggregate results."""
         return frozenset((*self.keys, *self.calls))
 
     @property
     def is_deterministic(self) -> bool:
+        """Return whether input order cannot affect the result, as it can for float sums, `first` or collated keys."""
         def is_exact(column: Column, call: Call) -> bool:
             if call.name in ("sum", "avg"):
                 return call.arguments[0].type not in ("", "FLOAT", "DOUBLE")
@@ -285,6 +299,7 @@ class Distinct(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the DISTINCT ON keys and the sort expressions that choose each key's row."""
         return (*self.keys, *self.order)
 
 
@@ -296,6 +311,7 @@ class Sort(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the ORDER BY expressions."""
         return self.order
 
 
@@ -330,6 +346,7 @@ class Exchange(Unary):
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return a shuffle's destination expression. Other exchanges evaluate none."""
         return () if self.destination is None else (self.destination,)
 
 
@@ -387,23 +404,28 @@ class Join(Node):
 
     @property
     def inputs(self) -> tuple[Node, ...]:
+        """Return the join's left and right inputs."""
         return (self.left, self.right)
 
     def with_inputs(self, inputs: Sequence[Node]) -> Join:
+        """Return a copy of the join over new left and right inputs."""
         return replace(self, left=inputs[0], right=inputs[1])
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the join conditions."""
         return self.conditions
 
     @cached_property
     def columns(self) -> frozenset[Column]:
+        """Return the columns of both inputs or, for a semi, anti or mark join, the left input's and any mark."""
         if self.kind.is_existence_test:
             return self.left.columns | (frozenset() if self.mark is None else self.mark.columns)
         return self.left.columns | self.right.columns
 
     @property
     def is_deterministic(self) -> bool:
+        """Return whether the join is neither volatile nor an ASOF or POSITIONAL join, which depend on row order."""
         return super().is_deterministic and not self.kind.name.startswith(("ASOF", "POSITIONAL"))
 
     @cached_property
@@ -436,17 +458,21 @@ class SetOperation(Node):
 
     @property
     def inputs(self) -> tuple[Node, ...]:
+        """Return the operator of each branch, in order."""
         return tuple(node for node, _ in self.branches)
 
     def with_inputs(self, inputs: Sequence[Node]) -> Node:
+        """Return a copy of the set operation over new branch operators, with the same column lists."""
         return replace(self, branches=tuple(zip(inputs, (own for _, own in self.branches), strict=True)))
 
     @property
     def expressions(self) -> Iterable[Expr]:
+        """Return the columns that the set operation reads from all its branches."""
         return (column for _, own in self.branches for column in own)
 
     @cached_property
     def columns(self) -> frozenset[Column]:
+        """Return the set operation's own output columns. No column of a branch passes through."""
         return frozenset(self.outputs)
 
 

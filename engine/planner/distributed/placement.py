@@ -290,7 +290,7 @@ class PlanningContext:
         return self.read(Reference(name, {one: one for one in in_order(wanted & placed.node.columns)}))
 
     def read(self, reference: Reference) -> Placed:
-        """Place a reference to a shared CTE."""
+        """Return a read of a shared CTE with the CTE's placement, renamed to the reference's columns."""
         names = {own: column for column, own in reference.outputs.items()}
         return Placed(reference, self.shared[reference.name].placement.renamed(names))
 
@@ -301,6 +301,7 @@ def at_own_place(node: Node, destination: Expr) -> Node:
 
 
 def _is_repeatable(node: Node) -> bool:
+    """Return whether an operator can simply be recomputed: it is deterministic, and no exchange or CTE read."""
     return not isinstance(node, Exchange | Reference) and node.is_deterministic
 
 

@@ -24,7 +24,7 @@ from .operators import (
 
 
 def prune(query: Query) -> Query:
-    """Return the query without its unused parts."""
+    """Return the query without the columns, computed values, CTEs and sorts that its result does not need."""
     wanted: dict[str, frozenset[Column]] = {}
     root = _pruned(query.root, frozenset(query.outputs), wanted, is_ordered=True)
     ctes: dict[str, Node] = {}
@@ -42,7 +42,10 @@ def in_order(columns: Iterable[Column]) -> tuple[Column, ...]:
 def _pruned(
     node: Node, wanted: frozenset[Column], of_ctes: dict[str, frozenset[Column]], *, is_ordered: bool
 ) -> Node:
-    """Prune a subtree. `of_ctes` collects each CTE's used columns, and `is_ordered` means that row order matters."""
+    """Remove a subtree's unused columns, sorts, windows and mark joins.
+
+    `of_ctes` collects each CTE's used columns, and `is_ordered` means that row order matters.
+    """
     node = _narrowed(node, wanted)
     is_idle = (
         (isinstance(node, Sort) and not is_ordered)

@@ -85,6 +85,7 @@ def transparent_columns(node: Unary) -> frozenset[Column] | None:
 
 
 class _Pushdown:
+    """A `_Pushdown` pushes the filters of one query toward its scans, and records those that reach each CTE."""
     def __init__(self) -> None:
         self.uses: dict[str, list[list[Expr]]] = {}
         """These are the conditions at each reference to a CTE, expressed over the CTE's columns."""
@@ -121,6 +122,7 @@ class _Pushdown:
         return filtered(node.mapped(lambda below: self.push(below, ())), conditions)
 
     def _join(self, join: Join, above: list[Expr]) -> Node:
+        """Simplify a join under the filters above it, and push those and its own conditions into its inputs if safe."""
         if join.mark is not None and (simpler := _without_mark(join, join.mark, above)) is not None:
             return self.push(*simpler)
         join = _narrowed(join, above)
@@ -168,18 +170,22 @@ def _tolerant(conditions: Iterable[Expr]) -> list[Expr]:
 
 
 def _is_of(condition: Expr, *sides: Expr) -> bool:
+    """Return whether a condition's operands are exactly these expressions, in any order."""
     return set(arguments_of(condition)) == set(sides)
 
 
 def _is_sorted(node: Node) -> bool:
+    """Return whether a node is a sort, or only computes columns on top of one."""
     return _is_sorted(node.child) if isinstance(node, Extend) else isinstance(node, Sort)
 
 
 def _without(conditions: Iterable[Expr], others: Sequence[Expr]) -> list[Expr]:
+    """Return the conditions that are not among `others`, in their original order."""
     return [one for one in conditions if one not in others]
 
 
 def _renamed(conditions: Sequence[Expr], old: Sequence[Column], new: Sequence[Column]) -> list[Expr]:
+    """Rewrite conditions to use the `new` columns in place of the `old` ones, matched by position."""
     values = dict(zip(old, new, strict=True))
     return [substitute(one, values) for one in conditions]
 

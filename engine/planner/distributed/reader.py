@@ -73,6 +73,7 @@ def read_query(text: str, environment: Environment, columns: Columns) -> Query:
 
 
 class _Reader:
+    """This recursive descent parser turns the SQL of one exported plan into relational operators."""
     def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
         self._tokens = tokens
         self._environment = environment
@@ -92,12 +93,14 @@ class _Reader:
         """This many more branches of the current UNION ALL belong to the table just parsed."""
 
     def read(self) -> Query:
+        """Parse the whole exported text into a `Query` with its output columns and CTEs. Raises UnsupportedError."""
         root, outputs = self._query((0, self._tokens.count))
         if self._skipped:
             raise UnsupportedError("the query reads a single shard by its name")
         return Query(root, outputs, tuple(self._names), self._ctes)
 
     def _query(self, span: Span) -> Relation:
+        """Parse a WITH, SELECT, VALUES or set operation, and return its operator tree and output columns."""
         tokens, (at, end) = self._tokens, span
         if tokens[at] == "WITH":
             outer = dict(self._visible)
@@ -138,10 +141,12 @@ class _Reader:
         return stop + 1
 
     def _names_itself(self, written: str, span: Span) -> bool:
+        """Return whether a CTE's body reads the CTE's own name, which makes it recursive."""
         texts = self._tokens.texts
         return any(texts[at] == written and texts[at + 1] == "AS" for at in range(*span))
 
     def _recursion(self, written: str, name: str, head: str, span: Span) -> Relation:
+        """Parse the anchor and the recursive step of a CTE into a recursive `SetOperation` with its columns."""
         tokens = self._tokens
         anchor = self._query(tokens.inside(span[0]))
         step = next(tokens.find((tokens.behind(span[0]), span[1]), ("(",)))
@@ -154,6 +159,11 @@ class _Reader:
         return SetOperation(operation, outputs, branches, f"WITH RECURSIVE {name}{head} AS", name), outputs
 
     def _set_operation(self, span: Span) -> Relation:
+        """Parse a UNION, INTERSECT or EXCEPT into an operator with its output columns.
+
+        The branches of one sharded table collapse into one scan. A two-way INTERSECT or EXCEPT without collations
+        becomes a semi or anti join.
+        """
         tokens = self._tokens
         starts = list(tokens.find(span, ("(",)))
         words = {tokens.text((tokens.behind(one), other)) for one, other in pairwise(starts)}
@@ -179,6 +189,7 @@ class _Reader:
         return SetOperation(operation, outputs, tuple(branches)), outputs
 
     def _values(self, span: Span) -> Relation:
+        """Parse the rows of a VALUES list into a source whose columns have the types of the first row."""
         rows = [self._expressions.read_list(self._tokens.inside(at)) for at, _ in self._tokens.split(span)]
         outputs = tuple(
             self._columns.new("value", self._expressions.type_of(one), one.collation) for one in rows[0]
@@ -187,6 +198,7 @@ class _Reader:
         return _source(term("", "(VALUES ", *separated(", ", listed), ")"), outputs, len(rows)), outputs
 
     def _select(self, span: Span) -> Relation:
+        """Parse one SELECT into operators in evaluation order, from FROM to LIMIT; also return its output columns."""
         tokens, expressions = self._tokens, self._expressions
         starts = [span[0], *tokens.find(span, _CLAUSES), span[1]]
         clauses = {tokens[at]: (at + 1 + (tokens[at + 1] == "BY"), end) for at, end in pairwise(starts)}
@@ -240,6 +252,7 @@ class _Reader:
         return values, tuple(outputs)
 
     def _aggregate(self, node: Node, extracted: Extracted, span: Span | None) -> Node:
+        """Parse a GROUP BY list or its grouping sets, and put an `Aggregate` with the extracted calls over `node`."""
         tokens = self._tokens
         at, end = span or (0, 0)
         sets: list[tuple[Column, ...]] = []
@@ -251,6 +264,7 @@ class _Reader:
         return Aggregate(node, tuple(dict.fromkeys(keys)), extracted.aggregates, tuple(sets))
 
     def _keys(self, span: Span) -> tuple[Column, ...]:
+        """Parse a list of grouping keys. Raises UnsupportedError unless each is a plain column."""
         found = self._expressions.read_list(span)
         keys = tuple(key for key in found if isinstance(key, Column))
         if len(keys) != len(found):
@@ -258,6 +272,7 @@ class _Reader:
         return keys
 
     def _limited(self, node: Node, clauses: Mapping[str, Span]) -> Node:
+        """Put a query's LIMIT and OFFSET, if any, over `node`. Raises UnsupportedError if either is a subquery."""
         spans = {word: clauses[word] for word in ("LIMIT", "OFFSET") if word in clauses}
         if not spans:
             return node
@@ -270,6 +285,7 @@ class _Reader:
         return Clause(node, " ".join(f"{word} {text}" for word, text in texts.items()))
 
     def _from(self, span: Span | None) -> Node:
+        """Parse a FROM clause into a tree of joins. Without a FROM clause, return a source of one row."""
         if span is None:
             return Source(term("", "(VALUES (1))"), (self._columns.new("one", "INTEGER"),), Site.ANYWHERE, 1)
         node, at = self._relation(span[0])
@@ -278,6 +294,10 @@ class _Reader:
         return node
 
     def _join(self, left: Node, at: int, end: int) -> tuple[Node, int]:
+        """Parse the next join onto `left`, and return it with the next index.
+
+        A RIGHT JOIN becomes a LEFT JOIN, and a correlated table function a `Lateral`.
+        """
         tokens = self._tokens
         word = next(tokens.find((at, end), ("JOIN",)), None)
         if word is None:
@@ -327,6 +347,7 @@ class _Reader:
         return node, tokens.behind(alias + 1)
 
     def _table_function(self, at: int, end: int, count: int) -> Relation:
+        """Parse a table function call into a source with typed columns. Unless pure, it runs at the coordinator."""
         tokens = self._tokens
         name = unquoted(tokens[at])
         is_pure = name in _PURE_TABLE_FUNCTIONS
@@ -342,6 +363,7 @@ class _Reader:
         return _source(call, outputs, None), outputs
 
     def _named(self, parts: Sequence[str], *, has_rowid: bool) -> Relation:
+        """Resolve a name in FROM to a CTE, a recursion's working table, a table scan or a coordinator-only relation."""
         if len(parts) < 3:
             if parts[-1] not in self._visible:
                 raise UnsupportedError(f"DuckDB's plan reads {parts[-1]}, which it does not define")
@@ -367,6 +389,7 @@ class _Reader:
 
 
 def _source(relation: Term, outputs: tuple[Column, ...], rows: int | None) -> Source:
+    """Build a `Source` that runs at the coordinator if it needs the session, and otherwise anywhere."""
     return Source(
         relation, outputs, Site.COORDINATOR if relation.traits & Trait.PINNED else Site.ANYWHERE, rows
     )
@@ -385,6 +408,7 @@ def _distinct(node: Extend, keys: Sequence[Expr], order: tuple[Expr, ...], outpu
 
 
 def _outside_recursions(node: Node) -> list[Node]:
+    """Return the operators of a tree, except recursive CTEs and everything inside them."""
     if isinstance(node, SetOperation) and node.recursion:
         return []
     return [node, *(below for one in node.inputs for below in _outside_recursions(one))]

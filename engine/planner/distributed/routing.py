@@ -40,6 +40,7 @@ def route(scan: Scan, conditions: Sequence[Expr], environment: Environment) -> T
 
 
 def _predicate(condition: Expr, column: Expr, key: KeyColumn, environment: Environment) -> Predicate | None:
+    """Return the values or range to which a condition restricts a shard key column, or None if uncertain."""
     op = op_of(condition)
     if (
         condition.traits

@@ -63,12 +63,15 @@ class _Select:
     tail: str = ""
 
     def sql(self, expressions: Iterable[Expr]) -> list[str]:
+        """Render each expression as SQL, with its columns named as this SELECT sees them."""
         return [sql_of(one, self.values.__getitem__) for one in expressions]
 
     def listed(self, expressions: Iterable[Expr]) -> str:
+        """Render expressions as one comma-separated SQL list over this SELECT's columns."""
         return ", ".join(self.sql(expressions))
 
     def text(self, columns: Sequence[Column], names: Iterable[str]) -> str:
+        """Return the complete SQL of this SELECT, with `columns` under `names` as its select list."""
         items = ", ".join(f"{self.values[one]} AS {name}" for one, name in zip(columns, names, strict=True))
         where = f" WHERE {' AND '.join(self.conditions)}" if self.conditions else ""
         return f"SELECT {self.head}{items or NO_COLUMN} FROM {self.source}{where}{self.tail}"
@@ -101,19 +104,23 @@ class Writer:
         return select.text(columns, map(self.label, columns) if names is None else names)
 
     def _alias(self, stem: str = "s") -> str:
+        """Return a new relation alias, such as `s1` or `t2`, that is unique in the fragment."""
         self._aliases += 1
         return f"{stem}{self._aliases}"
 
     def _relation(self, text: str, names: Mapping[Column, str], stem: str = "s") -> _Select:
+        """Start a SELECT from a relation's SQL under a new alias. `names` has its columns' names in that relation."""
         alias = self._alias(stem)
         return _Select(f"{text} AS {alias}", {column: f"{alias}.{name}" for column, name in names.items()})
 
     def _positional(self, text: str, columns: Sequence[Column]) -> _Select:
+        """Start a SELECT from a relation whose columns are named by position, as in `… AS s1(a_1, b_1)`."""
         select = self._relation(text, {column: self.label(column) for column in columns})
         select.source += f"({', '.join(map(self.label, columns))})" if columns else ""
         return select
 
     def _nested(self, select: _Select, wanted: Iterable[Column]) -> _Select:
+        """Wrap a SELECT in a subquery of the wanted columns, and return a new SELECT that reads from it."""
         columns = in_order(one for one in wanted if one in select.values)
         return self._relation(
             f"({select.text(columns, map(self.label, columns))})", {one: self.label(one) for one in columns}
@@ -125,6 +132,7 @@ class Writer:
         return select if select.stage <= latest else self._nested(select, wanted)
 
     def _select(self, node: Node, wanted: frozenset[Column]) -> _Select:
+        """Translate an operator tree into a SELECT under construction that provides the wanted columns."""
         match node:
             case Scan():
                 names = {column: quote_identifier(name) for column, name in node.names.items()}
@@ -154,6 +162,7 @@ class Writer:
         return self._nested(select, sources) if any(column.collation for column in sources) else select
 
     def _unary(self, node: Unary, needed: frozenset[Column]) -> _Select:
+        """Add a single-input operator to its input's SELECT as a clause, nesting a subquery where necessary."""
         select = self._input(node.child, needed, _latest_input(node))
         match node:
             case Filter():
@@ -196,6 +205,7 @@ class Writer:
 
     @staticmethod
     def _group(select: _Select, node: Aggregate, needed: frozenset[Column]) -> None:
+        """Add an aggregate's GROUP BY to a SELECT, and replace its columns with the keys and aggregate calls."""
         if node.sets:
             select.tail = (
                 f" GROUP BY GROUPING SETS ({', '.join(f'({select.listed(one)})' for one in node.sets)})"
@@ -207,6 +217,7 @@ class Writer:
         select.stage = _Stage.GROUPED
 
     def _join(self, join: Join, needed: frozenset[Column]) -> _Select:
+        """Write a join's inputs into one FROM clause, nesting an input that is fenced or must be filtered first."""
         left, right = (self._input(one, needed, _Stage.FILTERED) for one in join.inputs)
         if join.is_fenced:
             left.tail += " OFFSET 0"
@@ -224,6 +235,7 @@ class Writer:
         return select
 
     def _set_operation(self, node: SetOperation) -> _Select:
+        """Write a set operation or recursive CTE as a subquery, and return a SELECT that reads from it."""
         names = [self.label(column) for column in node.outputs]
         text = f" {node.operation} ".join(
             f"({self.query(below, own, names)})" for below, own in node.branches
@@ -234,6 +246,7 @@ class Writer:
 
 
 def _only_renames(node: Compute) -> bool:
+    """Return whether an operator only gives new names to existing columns, and computes nothing."""
     return isinstance(node, Extend) and all(isinstance(value, Column) for value in node.values.values())
 
 

@@ -66,7 +66,10 @@ def _equal_blocks(analysis: Analysis) -> dict[_Key, list[_Block]]:
 
 
 def _block(analysis: Analysis, select: exp.Select) -> _Block | None:
-    """Return the block for a SELECT, or None if a name in it or in its subqueries could refer to another row."""
+    """Return a SELECT's inner join with the columns used from it, or None if the join cannot be shared.
+
+    It cannot if, for example, a name in the SELECT or its subqueries could refer to another row.
+    """
     join = join_of(analysis, select)
     if join is None or join.optional is not None or set_args(select) - _AROUND:
         return None
@@ -115,6 +118,7 @@ def _owner_within(analysis: Analysis, column: exp.Column) -> TableRef | None:
 
 
 def _key(block: _Block) -> _Key:
+    """Return a join's tables and normalized conditions, which are equal for the same join in any order."""
     tables = frozenset((ref.table.schema, ref.table.name) for ref in block.refs)
     return tables, frozenset(_canonical(block, condition) for condition in block.conditions)
 
@@ -139,6 +143,7 @@ def _canonical(block: _Block, condition: exp.Expr) -> str:
 
 
 def _text_of(block: _Block) -> str:
+    """Return `SELECT 1` over a block's tables and conditions, with which the join's rows are estimated."""
     return select_of(block.refs, [exp.Literal.number(1)], block.conditions).sql(dialect=DIALECT)
 
 
@@ -162,6 +167,7 @@ def _share(blocks: list[_Block], alias: str) -> exp.CTE:
 
 
 def _read_shared(block: _Block, alias: str, names: dict[tuple[str, str, str], str]) -> None:
+    """Rewrite a SELECT in place to read the shared CTE instead of its own join, keeping its column names."""
     for item in list(block.select.expressions):
         if isinstance(item, exp.Column):
             renamed = exp.Alias(alias=exp.to_identifier(item.name, quoted=True))

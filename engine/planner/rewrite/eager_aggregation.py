@@ -54,7 +54,7 @@ def aggregate_before_joins(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _rewrite_select(analysis: Analysis, select: exp.Select, binder: Binder) -> exp.Select | None:
-    """Return the rewritten SELECT, or None if the rule does not apply."""
+    """Return a SELECT rewritten to aggregate before its join, or None if that is invalid or would not pay."""
     if not is_relation(select) or set_args(select) - _UNDERSTOOD or not _is_grouped_by_columns(select):
         return None
     join = join_of(analysis, select)
@@ -99,6 +99,7 @@ def _aggregates_of(analysis: Analysis, select: exp.Select, binder: Binder) -> li
 
 
 def _outermost_aggregates(node: exp.Expr, binder: Binder) -> list[exp.Expr]:
+    """Return the aggregate calls in an expression that are not nested in another aggregate."""
     if is_aggregate(node, binder):
         return [node]
     return [found for child in node.iter_expressions() for found in _outermost_aggregates(child, binder)]
@@ -120,6 +121,7 @@ def _is_plain_call(aggregate: exp.Expr) -> bool:
 
 
 def _counts_rows(aggregate: exp.Expr) -> bool:
+    """Return whether an aggregate is `count(*)`."""
     return isinstance(aggregate, exp.Count) and isinstance(aggregate.this, exp.Star)
 
 

@@ -132,6 +132,10 @@ class _Merger:
         return expression.copy().transform(self._merged_node)
 
     def _merged_node(self, node: exp.Expr) -> exp.Expr:
+        """Replace an aggregate with the merge of its partial result, and an inside column with the derived table's key.
+
+        This records the partial aggregate, and sets `is_lost` for an inside column that is no key.
+        """
         if isinstance(node, exp.AggFunc):
             name = f"{self.alias}_part_{len(self.parts) + 1}"
             _, name = self.parts.setdefault(node.sql(dialect=DIALECT), (node.copy(), name))
