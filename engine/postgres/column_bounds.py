@@ -93,7 +93,7 @@ class Bound:
         return f"CASE WHEN {loses} THEN {self._failing(text, NUMERIC)} ELSE {value} END"
 
     def cut(self, expression: str) -> str:
-        """Returns SQL that cuts a string, or each string of an array, to the column's length."""
+        """Return SQL that truncates a string, or each string of an array, to the column's length."""
         if self.is_array:
             return f"list_transform({expression}, lambda __element: left(__element, {self.length}))"
         return f"left({expression}, {self.length})"

@@ -70,7 +70,10 @@ class Destination(InsertTarget):
     takes: tuple[AcceptedValues, ...]
 
     def fits(self, values: Sequence[Sequence[Any]]) -> bool:
-        """Returns whether these values, by column, can be stored unchanged. Raises DataError as `Bound.fits` does."""
+        """Return whether the values, given by column, fit their VARCHAR and NUMERIC limits unchanged.
+
+        Raises DataError for a value that would lose more than excess blanks.
+        """
         return all(
             value is None or bound.fits(value)
             for column, given in zip(self.columns, values, strict=True)

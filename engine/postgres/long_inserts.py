@@ -25,7 +25,10 @@ from .value_checks import value_checks_for
 
 
 class LongInsert(Statement):
-    """This INSERT runs from Arrow rows. `types` are its parameter OIDs; `in_duckdb` is as in `destination_of`."""
+    """A `LongInsert` passes a long VALUES list to the engine as Arrow rows, which avoids parsing it as SQL.
+
+    `types` are its parameter OIDs, and `in_duckdb` translates a client's statement into DuckDB's SQL.
+    """
 
     kind = StatementKind.INSERT
 
@@ -44,7 +47,7 @@ class LongInsert(Statement):
         self._in_duckdb = in_duckdb
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Insert the rows, using the table's current definition."""
+        """Insert the values as Arrow rows, or run the original SQL if a column might convert them differently."""
         given = () if parameters is None or isinstance(parameters, Mapping) else parameters
         into = destination_of(self._state.session, self._rows, self._in_duckdb)
         if into is None:
@@ -57,7 +60,7 @@ class LongInsert(Statement):
         return self._state.session.execute(text, rows=rows, written=self._sql)
 
     def _run_as_sql(self, values: Sequence[Any]) -> Result:
-        """Runs the client's own statement, with the checks that its columns need."""
+        """Run the INSERT as ordinary SQL instead of Arrow rows, checking its values against the column limits."""
         state = self._state
         check = partial(value_checks_for, state.session, self._sql, self.kind, rounds=state.rounds_numeric)
         if (found := check()) is not None and not found.fits(values):

@@ -110,7 +110,7 @@ class Prepared:
     """The translation also depends on this session state."""
 
     def located(self, error: Error) -> Error:
-        """Return an error of the translated statement as the client should see it."""
+        """Return an error with its position mapped to the client's SQL, and a failed value check reworded."""
         if self.translation is not None:
             self.translation.relocate(error)
         if self.resolution is not None:
@@ -124,7 +124,7 @@ class Prepared:
         )
 
     def is_current(self, state: PostgresClient) -> bool:
-        """Returns whether translating it again would give the same result, apart from the search path."""
+        """Return whether the translation is still valid for the schema and session state, ignoring the search path."""
         if self.catalog is None:
             return True
         catalog = state.session.context.gateway.catalog
@@ -178,9 +178,11 @@ class Preparer(Generic[_P]):
     def prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
     ) -> _P:
-        """Resolve and translate one statement. `values` is as in `translated`, and `guards_all` as in `written`.
+        """Resolve a statement's names, translate it to DuckDB's SQL, and infer its parameter types.
 
-        Raises errors.Error if parameter types must be inferred and the statement is invalid.
+        `values` are the parameter values, for a translation that depends on them. `guards_all` makes DuckDB check the
+        parameters against column limits. Raises errors.Error if parameter types must be inferred and the statement is
+        invalid.
         """
         if self._is_console:
             return self._prepare_admin(sql)
@@ -199,7 +201,7 @@ class Preparer(Generic[_P]):
         return prepared
 
     def _catch_up(self, sql: str) -> None:
-        """Waits for the primary's DDL before a write that this node translates and the primary runs unchecked.
+        """Wait for the primary's DDL before a write that this node translates and the primary runs unchecked.
 
         Replication groups reject an outdated write themselves, so it need not depend on the metadata group.
         """
@@ -212,7 +214,10 @@ class Preparer(Generic[_P]):
             self.has_caught_up = True
 
     def renewed(self, prepared: _P) -> _P:
-        """Returns the statement translated for the current definitions and search path. Raises errors.Error."""
+        """Return the statement, prepared again if the schema, session state or search path has outdated it.
+
+        Raises errors.Error, for example if its result types have changed.
+        """
         if self._is_console:
             return prepared
         self._catch_up(prepared.source)
@@ -234,10 +239,12 @@ class Preparer(Generic[_P]):
         *,
         guards_all: bool = False,
     ) -> _P:
+        """Return a fresh preparation of the client's original text, in the dialect in which it was first prepared."""
         with in_dialect(self._state.session.context, prepared.dialect):
             return self.prepare(prepared.source, declared, values, guards_all=guards_all)
 
     def _has_same_names(self, prepared: _P) -> bool:
+        """Return whether the statement's names resolve as before under the current search path. If so, record it."""
         session = self._state.session
         if prepared.path is None and session.context.search_path is None:
             return True
@@ -249,6 +256,7 @@ class Preparer(Generic[_P]):
     def _prepare(
         self, sql: str, declared: Sequence[int], values: Sequence[Any] = (), *, guards_all: bool = False
     ) -> _P:
+        """Prepare SQL whose names are resolved: find its emulation, or translate it and add value checks and types."""
         short = with_first_row(sql)
         if len(sql) >= LONG and (short is None or _LONG_NUMBER.search(sql)):
             listed = find_long_insert(self._state, sql, declared, self.in_duckdb)
@@ -306,6 +314,7 @@ class Preparer(Generic[_P]):
                 return self._attempt(self._for_this_run(prepared, values), values)
 
     def _attempt(self, prepared: _P, values: list[Any] | None) -> Result:
+        """Run a prepared statement once, and map any error back to the client's SQL."""
         try:
             return self._run_translated(prepared, values)
         except Error as error:
@@ -314,6 +323,7 @@ class Preparer(Generic[_P]):
             raise told from None
 
     def _run_translated(self, prepared: _P, values: list[Any] | None) -> Result:
+        """Execute the translated SQL or its emulation. A repeated catalog query first refreshes its catalog tables."""
         own = prepared.own
         text = with_digits(prepared.text, values)
         is_as_written = prepared.translation is None and prepared.kind is not StatementKind.PREPARED
@@ -338,9 +348,9 @@ class Preparer(Generic[_P]):
         return own.run(values)
 
     def _for_this_run(self, prepared: _P, values: Sequence[Any] | None) -> _P:
-        """Returns the statement to run for these values, which are checked against their columns.
+        """Return the statement to run, prepared again if it is outdated or these values need another translation.
 
-        Raises errors.Error.
+        Raises errors.Error, for example if a value exceeds its column's limit.
         """
         if not prepared.is_current(self._state):
             prepared = self.renewed(prepared)
@@ -402,19 +412,24 @@ class Preparer(Generic[_P]):
         return as_in_catalog(columns) if prepared.is_catalog and columns else columns
 
     def describe(self, prepared: _P) -> None:
+        """Ask the engine for the statement's parameter types and result columns, and store them in `prepared`."""
         declared = [duckdb_type(oid) for oid in prepared.types]
         prepared.described = self._state.session.describe(prepared.text, declared)
         prepared.text = prepared.described.sql
 
 
 def _session_state(state: PostgresClient, sql: str) -> tuple[object, ...]:
-    """Returns what a translation depends on in the session. Temporary tables are not in the catalog."""
+    """Return the session state on which a translation depends: role, `round_numeric` and temporary tables.
+
+    Temporary tables count because they are not in the catalog.
+    """
     context = state.session.context
     role = context.client.role if context.client.role and _NAMES_ROLE.search(sql) else ""
     return role, state.rounds_numeric, context.temporaries and context.gateway.names_epoch
 
 
 def returns_no_rows(prepared: Prepared) -> bool:
+    """Return whether a statement is unemulated DDL, transaction control or a utility such as CHECKPOINT."""
     return prepared.own is None and prepared.kind in (
         *NON_TRANSACTIONAL_KINDS,
         *DDL_KINDS,

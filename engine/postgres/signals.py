@@ -40,6 +40,7 @@ class Signal(Statement):
         return Result(self.describe(), "SELECT", rows=[(done,)], rowcount=1)
 
     def _send(self, number: int) -> bool:
+        """Cancel or kill the session with this PID and return True. Warn and return False if there is none."""
         session = self._state.session
         if session.context.gateway.sessions.find(f"s{number}") is None:
             message = f"PID {number} is not a PostgreSQL server process"
@@ -50,7 +51,7 @@ class Signal(Statement):
 
 
 def find_signal(state: PostgresClient, sql: str) -> Statement | None:
-    """Return a `Signal` if `sql` consists of just one such call, or else None."""
+    """Parse a lone `SELECT pg_cancel_backend(…)` or `pg_terminate_backend(…)`. Return None for any other SQL."""
     words = Words(sql, "")
     words.take("SELECT")
     words.take("PG_CATALOG", ".")

@@ -49,7 +49,7 @@ class NoticeOnly(Statement):
         self._warning = warning
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Send the notice."""
+        """Send the notice to the client, and return an empty result with the statement's command tag."""
         refuse_parameters(parameters)
         self._state.check_usable()
         self._state.tell(self._warning)

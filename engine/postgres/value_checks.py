@@ -69,14 +69,17 @@ class ValueChecks:
     parameters: list[tuple[int, Bound]] = field(default_factory=list)
 
     def fits(self, values: Sequence[Any]) -> bool:
-        """Returns whether all parameters fit, as in `Bound.fits`. If not, the statement needs `guards_all`."""
+        """Return whether all parameter values fit their columns unchanged. If not, the statement needs `guards_all`.
+
+        Raises DataError for a value that would lose more than excess blanks.
+        """
         for number, bound in self.parameters:
             if number < len(values) and values[number] is not None and not bound.fits(values[number]):
                 return False
         return True
 
     def told(self, error: Error) -> Error:
-        """Return an error of the statement as the client should see it."""
+        """Return an error for the client: a failed guard names its column, and guarded SQL reports no position."""
         if self.is_guarded:
             error.position = None
         return translate_guard_error(error)
@@ -92,7 +95,10 @@ class ValueCheckCache:
     def written(
         self, state: PostgresClient, sql: str, kind: StatementKind, *, guards_all: bool = False
     ) -> ValueChecks | None:
-        """Return the cached result of the function `written`. DDL or a change of `round_numeric` clears the cache."""
+        """Return the checks of a write's values against VARCHAR and NUMERIC limits, or None if it needs none.
+
+        The checks are cached until DDL or a change of `round_numeric`.
+        """
         if kind not in _WRITES and not _nested_writes(sql, kind):
             return None
         session, rounds = state.session, state.rounds_numeric
@@ -113,9 +119,9 @@ class ValueCheckCache:
 def value_checks_for(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool = False, guards_all: bool = False
 ) -> ValueChecks | None:
-    """Return the value checks that a statement needs, or None if it needs none.
+    """Return the checks of a statement's values against VARCHAR and NUMERIC limits, or None if it needs none.
 
-    `rounds` is as in `bound_of`. With `guards_all`, parameters get guards too, instead of being checked by
+    `rounds` allows a NUMERIC to round. With `guards_all`, parameters get guards too, instead of being checked by
     `ValueChecks.fits`. Raises DataError for a literal that does not fit.
     """
     guards_all = guards_all or kind is StatementKind.PREPARED  # Its values come with EXECUTE.
@@ -133,7 +139,7 @@ def value_checks_for(
 
 
 def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
-    """Returns the spans of the statements that may write inside a PREPARE, an EXPLAIN ANALYZE or a WITH."""
+    """Return the spans of the statements that may write inside a PREPARE, an EXPLAIN ANALYZE or a WITH."""
     if kind is StatementKind.PREPARED:
         reader = Reader(sql)
         body = reader.piece(3, reader.end) if reader.word(0) == "PREPARE" else None
@@ -148,6 +154,7 @@ def _nested_writes(sql: str, kind: StatementKind) -> list[tuple[int, int]]:
 def _of_write(
     session: ClientSession, sql: str, kind: StatementKind, *, rounds: bool, guards_all: bool
 ) -> ValueChecks | None:
+    """Return the value checks of one INSERT, UPDATE or MERGE, ignoring nested writes, or None if it needs none."""
     target = _target(session, sql)
     if target is None:
         return None
@@ -175,6 +182,7 @@ class _Target:
 
 
 def _target(session: ClientSession, sql: str) -> _Target | None:
+    """Look up the table that a statement writes. Return None if unknown, or temporary and given plain literals."""
     found = _TARGET.match(sql)
     if found is not None:
         named_at = name_at(significant(found[1]), 0)
@@ -246,7 +254,7 @@ class _CheckBuilder:
         """These folded names are safe in a sum: numeric columns with few decimals, and their table."""
 
     def result(self, kind: StatementKind) -> ValueChecks:
-        """Analyze the statement and return its checks."""
+        """Check the literals that the statement writes, and return its guarded SQL and parameter checks."""
         if kind is StatementKind.INSERT:
             parts = parse_insert(self._sql)
             if parts is not None:
@@ -262,6 +270,7 @@ class _CheckBuilder:
         )
 
     def _insert(self, parts: InsertParts) -> None:
+        """Collect the checks for an INSERT's VALUES or SELECT, and for its ON CONFLICT DO UPDATE assignments."""
         body = Reader(parts.body)
         start = 2 if parts.by_name or body.word(0) == "BY" else 0
         if parts.columns is not None:
@@ -308,6 +317,7 @@ class _CheckBuilder:
             self._edits.append(Edit(end, end, f"\n) AS source({inner})", closes=True))
 
     def _assign(self, names: Sequence[str], values: Sequence[Piece | None], offset: int = 0) -> None:
+        """Check or guard each value that is assigned to a column, and expand exponent notation for DECIMAL columns."""
         for name, value in zip(names, values, strict=False):
             if value is None or value.offset is None:
                 continue
@@ -357,7 +367,7 @@ class _CheckBuilder:
         return True
 
     def _elements_fit(self, bound: Bound, lexemes: list[Lexeme]) -> bool:
-        """Checks the elements of an array of literals. Returns False if the array needs a guard."""
+        """Check the elements of an array of literals against a limit. Return False if the array needs a guard."""
         end = next((at for at, lexeme in enumerate(lexemes) if lexeme.text == "::"), len(lexemes))
         values = [lexeme for lexeme in lexemes[:end] if lexeme.text.upper() not in _OF_ARRAYS]
         if all(lexeme.kind in (Kind.NUMBER, Kind.STRING) for lexeme in values):
@@ -398,11 +408,12 @@ class _CheckBuilder:
 
 
 def _is_decimal(column: Column) -> bool:
+    """Return whether a column is a DECIMAL or an array of decimals."""
     return column.type.startswith("DECIMAL(")
 
 
 def _is_cut_by(cast: Sequence[Lexeme], bound: Bound) -> bool:
-    """Returns whether a cast with modifiers makes a value fit: it rounds on purpose, or its length is short enough."""
+    """Return whether a cast with modifiers makes a value fit: it rounds on purpose, or its length is short enough."""
     lengths = (int(lexeme.text) for lexeme in cast if lexeme.text.isdecimal())
     return not bound.length or next(lengths, 0) <= bound.length
 

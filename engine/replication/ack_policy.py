@@ -43,4 +43,5 @@ class AckPolicy:
         return having >= min(len(reachable), max(replicas for _, replicas in asked))
 
     def _read(self, modes: Collection[str]) -> list[tuple[ReplicationMode, int]]:
+        """Parse replication modes into (mode, replica count) pairs, using the cluster's default where none is given."""
         return [replication(mode or self.mode) for mode in modes or ("",)]

@@ -61,7 +61,7 @@ class Barriers:
         self._lease_until_s = -math.inf
 
     def index(self, timeout_s: float) -> int:
-        """Return the index that a read starting now must wait for.
+        """Ask the Raft leader for the log index that a read starting now must wait for, and return it.
 
         Raises OperationalError (57P03) if no leader replies in time. A `timeout_s` of 0 means that the caller cannot
         wait.
@@ -112,7 +112,7 @@ class Barriers:
         self._lease_term = -1
 
     def _ask(self) -> _ReadRequest:
-        """Return the next request to be sent, scheduling it if it is new."""
+        """Return the unsent ReadIndex request that concurrent reads share, scheduling a new one if there is none."""
         with self._guard:
             request, is_new = self._next, self._next is None
             if request is None:
@@ -122,6 +122,7 @@ class Barriers:
         return request
 
     def _put(self, raft: Raft) -> None:
+        """Send the queued ReadIndex request from the driver's thread. Later reads start a new one."""
         with self._guard:
             request, self._next = self._next, None
         if request is not None:
@@ -129,6 +130,7 @@ class Barriers:
             self._send_request(request, raft)
 
     def _send_request(self, request: _ReadRequest, raft: Raft) -> None:
+        """Submit a ReadIndex request to Raft under a new ID. If Raft refuses it, wake its readers without an index."""
         with self._guard:
             self._context += 1
             context = self._context

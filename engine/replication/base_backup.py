@@ -134,6 +134,7 @@ def set_aside(path: Path) -> None:
 
 
 def _old(path: Path) -> Path:
+    """Return the sibling directory `<name>.old`, which holds a node's previous files while they are replaced."""
     return path.with_name(f"{path.name}.old")
 
 
@@ -157,12 +158,14 @@ class _ChunkReader:
         self._rest = b""
 
     def line(self) -> bytes:
+        """Read the bytes up to the next newline, and skip that. Raises ValueError if the stream ends first."""
         while b"\n" not in self._rest:
             self._rest += self._next()
         line, _, self._rest = self._rest.partition(b"\n")
         return line
 
     def take(self, size: int) -> Iterator[bytes]:
+        """Yield exactly the next `size` bytes, in chunks. Raises ValueError if the stream ends first."""
         while size:
             piece = self._rest or self._next()
             self._rest = piece[size:]
@@ -170,6 +173,7 @@ class _ChunkReader:
             yield piece[: len(piece) - len(self._rest)]
 
     def _next(self) -> bytes:
+        """Return the next chunk of the stream. Raises ValueError if there is none."""
         piece = next(self._pieces, None)
         if piece is None:
             raise ValueError("unexpected end of data")

@@ -94,6 +94,7 @@ def bootstrap_from(
 
 
 def _open(source: Path) -> DataDirectory:
+    """Open and lock the source database's directory. Raises OperationalError if it belongs to a cluster node."""
     if (source / JOURNAL_NAME).exists():
         raise OperationalError(
             f'"{source}" belongs to a cluster node and may be missing committed data',

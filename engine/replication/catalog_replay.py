@@ -55,7 +55,7 @@ def _checkpoint_before_drop(gateway: Gateway, before: Catalog, after: Catalog) -
 
 
 def hide_callable(gateway: Gateway) -> None:
-    """Drop the sequences and macros that `show_all` creates first, so that it can start over."""
+    """Drop the gateway's sequences and macros, so that an interrupted `create_gateway_objects` can start over."""
     catalog = gateway.catalog
     left = tuple(each for each in catalog.definitions if not each.kind.startswith("MACRO"))
     drop_removed_objects(gateway, catalog, replace(catalog, definitions=left, sequences=()))

@@ -26,7 +26,7 @@ class ClusterCatalogStore(CatalogStore):
         self._stored: Catalog | None = None
 
     def load(self) -> Catalog:
-        """Load the catalog as `CatalogStore.load` does, and record its position."""
+        """Read the catalog from its file, and record the Raft log index up to which it is current."""
         catalog = super().load()
         self.position = catalog.position
         return catalog
@@ -51,10 +51,11 @@ class ClusterCatalogStore(CatalogStore):
         self._journal.acknowledge(index)
 
     def keep(self, catalog: Catalog, index: int) -> None:
-        """Store a catalog that was committed at `index`. Raises the same errors as `CatalogStore.save`."""
+        """Write a catalog that Raft committed at `index` to the local file. Raises OperationalError."""
         super().save(replace(catalog, position=index))
         self.position, self._stored = index, catalog
 
 
 def _without_tasks(catalog: Catalog) -> Catalog:
+    """Return a catalog without its log position and resharding tasks, to detect changes that are only progress."""
     return replace(catalog, position=0, resharding=replace(catalog.resharding, tasks=(), epoch=0))

@@ -47,7 +47,7 @@ class ChecksumRuns:
         self._worker.submit(self._work, snapshot, position, result)
 
     def result(self, run: str, timeout_s: float) -> tuple[int, Checksums]:
-        """Return the position and the checksums of a run.
+        """Wait for a run, and return the Raft log index of its snapshot and its checksums.
 
         Raises the run's error, or OperationalError (57P03) if it does not finish in time.
         """
@@ -72,12 +72,14 @@ class ChecksumRuns:
         self._worker.shutdown()
 
     def _result(self, run: str) -> Future[tuple[int, Checksums]]:
+        """Return the future for a run's log position and checksums, creating it if the run has not begun yet."""
         with self._lock:
             if run not in self._results:
                 self._results[run] = Future()
             return self._results[run]
 
     def _work(self, snapshot: ChecksumSnapshot, position: int, result: Future[tuple[int, Checksums]]) -> None:
+        """Compute a snapshot's checksums in the worker thread, store them or the error in `result`, and close it."""
         try:
             with snapshot:
                 result.set_result((position, snapshot.checksums()))

@@ -51,10 +51,7 @@ SETTINGS = Settings(trailing_entries=50_000, trailing_bytes_max=64 << 20)
 
 
 class Journal:
-    """The journal runs between `start` and `close`, and is thread-safe.
-
-    `on_status` is called on each tick and status change, and must not block.
-    """
+    """This is a node's thread-safe Raft log. Each tick and status change calls `on_status`, which must not block."""
 
     def __init__(
         self,
@@ -199,7 +196,7 @@ class Journal:
             ticket.told.subscribe(wake)
 
     def may_apply(self, index: int) -> bool:
-        """Return whether `wait` would succeed at once."""
+        """Return whether a record is committed and no earlier MARK is pending, so that `wait` succeeds at once."""
         with self._guard:
             return bool(self._tickets[index].committed) and self._has_no_prior_mark(index)
 
@@ -267,6 +264,7 @@ class Journal:
             time.sleep(_POLL_S)
 
     def _has_no_prior_mark(self, index: int) -> bool:
+        """Return whether all MARK records up to `index` have taken their snapshots."""
         return all(mark > index for mark in self._marks)
 
     def wait_for_async_commits(self, index: int) -> None:
@@ -289,6 +287,7 @@ class Journal:
             self._leave(Change(index, self._applying[index], data, tuple(parts)))
 
     def _leave(self, change: Change) -> None:
+        """Queue a committed record for the replay instead of its session, and abandon all later ones to it too."""
         del self._applying[change.index]
         self._todo.insert(bisect([one.index for one in self._todo], change.index), change)
         self._give_up(change.index)
@@ -297,7 +296,7 @@ class Journal:
         self._work.notify_all()
 
     def _give_up(self, first: int) -> None:
-        """Leave a record to the replay in case it commits, and all later ones, which must not overtake it."""
+        """Stop appends, and leave a record to the replay in case it commits, with all later ones to keep the order."""
         self._open_term, self._given_up_to = 0, max([first, *self._tickets])
         for index, ticket in self._tickets.items():
             if index >= first and not ticket.is_early:
@@ -352,12 +351,13 @@ class Journal:
             self._wake_replay()
 
     def _wake_replay(self) -> None:
+        """End the replay thread's pause or its wait for records. The caller holds `_guard`."""
         self._is_woken = True
         self.pacing.hurry()
         self._work.notify_all()
 
     def _may_replay(self) -> bool:
-        # Records that sessions are applying come first, because later records may depend on them.
+        """Return whether a record is queued, and no earlier one, which it may depend on, is still being applied."""
         return bool(self._todo) and all(index > self._todo[0].index for index in self._applying)
 
     # Progress
@@ -381,10 +381,7 @@ class Journal:
             return self._delivered - self._position()
 
     def wait_applied(self, index: int, timeout_s: float) -> bool:
-        """Wait until everything up to `index` is applied, and return whether it is.
-
-        `timeout_s` limits the time without progress; 0 does not wait.
-        """
+        """Wait until all up to `index` is applied, or `timeout_s` passes without progress. Return whether it is."""
         ends_at = time.monotonic() + max(timeout_s, _MOVING_S)
         with self._progress:
             position = self._position()
@@ -402,6 +399,7 @@ class Journal:
             )
 
     def _position(self) -> int:
+        """Return the index up to which everything is applied on this node. The caller holds `_guard`."""
         first = self._todo[0].index if self._todo else self._delivered + 1
         return min([first, *self._applying]) - 1
 
@@ -424,11 +422,12 @@ class Journal:
             return self._open_term == term
 
     def has_all_before(self, term: int) -> bool:
-        """Return whether `open` would let sessions append."""
+        """Return whether `term` has begun and every committed or abandoned record is applied, as `open` requires."""
         with self._guard:
             return self._has_all_before(term)
 
     def _has_all_before(self, term: int) -> bool:
+        """Return whether `term` has begun and all committed or abandoned records are applied. Hold `_guard`."""
         return self._delivered_term == term and self._position() == self._delivered >= self._given_up_to
 
     def failure(self) -> Error:
@@ -457,6 +456,7 @@ class Journal:
         self.driver.wake()
 
     def _append(self, data: bytes, term: int, note: Callable[[Entry], None]) -> None:
+        """Append one Raft entry, retrying while Raft is overloaded. Raises NotPrimaryError for other refusals."""
         while True:
             try:
                 self.driver.append(data, term, note)
@@ -501,6 +501,7 @@ class Journal:
             raise self._failure
 
     def _deliver(self, entry: Entry) -> None:
+        """Hand a committed entry to its waiting session or the replay, or buffer it until its transaction commits."""
         self._delivered, self._delivered_term = entry.index, entry.term
         self._marks.discard(entry.index)  # An entry of a later term may have replaced a MARK.
         self.size_entries += 1
@@ -560,7 +561,7 @@ class Journal:
                 ticket.tell(committed=False)
 
     def shown(self) -> int | None:
-        """Return the limit for replicas, which must not show more than the primary's lease reads do."""
+        """Return the applied index, as a limit: replicas must not show more than the primary's lease reads do."""
         return self.position
 
     def snapshot(self) -> tuple[int, bytes] | None:
@@ -573,7 +574,7 @@ class Journal:
         return index, b""
 
     def ticked(self, status: Status) -> None:
-        """Handle a clock tick, a leader change or replication progress."""
+        """Track a tick or status change: wake waiters, and abandon pending commits after too long without a leader."""
         self.barriers.ticked(status)
         now_s = time.monotonic()
         if status.leader is not None:

@@ -123,6 +123,7 @@ def unreadable(error: Exception) -> LogDamagedError:
 
 
 def _operations(body: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield (shard number, encoded operations) from a record's body. Raises ValueError or struct.error if cut off."""
     at = 0
     while at < len(body):
         shard, length = _SHARD.unpack_from(body, at)

@@ -74,4 +74,5 @@ def commits_in(entries: Iterable[Entry], wanted: Mapping[int, range]) -> Iterato
 
 
 def _bodies(records: Iterable[_Encoded], number: int) -> Iterator[bytes]:
+    """Yield one shard's encoded operations from each of a transaction's earlier records that has any."""
     return (body for record in records if (body := (decode(*record).operations or {}).get(number)))

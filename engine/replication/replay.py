@@ -117,6 +117,7 @@ class Replay:
             connection.close()
 
     def _apply_catalog(self, catalog: Catalog, index: int) -> None:
+        """Apply a replicated catalog, retrying after a restart of DuckDB or a lack of disk space or memory."""
         while True:
             try:
                 self._follow(catalog, index)
@@ -208,6 +209,7 @@ class Replay:
         return bool(hindered) and all(rewrite(self._gateway, table) for table in hindered)
 
     def _apply(self, changes: Sequence[Change]) -> None:
+        """Apply a batch of commits using the memory reserve, dropping any expression index that rejects their rows."""
         self._was_restarted()
         self._gateway.transactions.show()  # This node may have been the primary until now.
         while refusing := self._gateway.transactions.memory.run_with_reserve(partial(self._try, changes)):
@@ -262,6 +264,7 @@ class Replay:
         return found
 
     def _begin(self, store: ShardStore) -> KeyedWrites:
+        """Begin a transaction on a shard's replay connection, opening that if necessary, and return its writer."""
         connection = self._connections.get(store.number)
         if connection is None:
             connection = self._connections[store.number] = duck.cursor(self._gateway.instance)
@@ -280,6 +283,7 @@ class Replay:
         return defines
 
     def _roll_back(self, by_shard: _Operations) -> None:
+        """Roll back and close the replay connections of these shards, ignoring errors of the rollback."""
         for number in by_shard:
             connection = self._connections.pop(number, None)
             if connection is not None:

@@ -176,6 +176,7 @@ class Replica:
     # The replica's own threads run the methods below.
 
     def _run(self) -> None:
+        """Replay the log and follow role changes until closed. On a failure, step down and call `on_failure`."""
         try:
             while not self._closing.is_set():
                 if self._given_up is not None:
@@ -272,6 +273,7 @@ class Replica:
         return self.is_primary != status.leads or (self.is_primary and not self.journal.is_open(status.term))
 
     def _change_role(self, status: Status) -> None:
+        """Step down, and if this node is the Raft leader and has caught up, take over as the primary."""
         self._step_down()
         if status.leads and self._restore_locks(status.term) and self.journal.open(status.term):
             try:
@@ -347,6 +349,7 @@ class Replica:
             self._abort_writes()
 
     def _abort_writes(self) -> None:
+        """Abort every transaction with writes or locks that tie it to this node, and release all session locks."""
         for session in self.gateway.sessions.members():
             transaction = session.transaction
             if transaction is not None and self.gateway.transactions.is_tied_to_node(transaction):
@@ -390,6 +393,7 @@ class Replica:
 
 
 def _primary_lost() -> QueryCanceledError:
+    """Return the retryable error (40001) for a transaction that a failover has aborted."""
     return QueryCanceledError(
         "transaction aborted: another node has become the primary",
         sqlstate="40001",

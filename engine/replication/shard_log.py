@@ -34,7 +34,7 @@ class ClusterLog:
         return self.shards.setdefault(number, ShardPart(self.journal, number, self._directory))
 
     def append_commit(self, transaction: str, operations: Mapping[int, bytes], modes: Collection[str]) -> int:
-        """Append a COMMIT record and return its index, as `Wal.append_commit` does."""
+        """Append a COMMIT record to the Raft log, and return its index without waiting for a quorum."""
         index = self.journal.append(Record(Kind.COMMIT, transaction, operations))
         if self.journal.ack_policy.is_asynchronous(modes):
             self.journal.mark_asynchronous(index)
@@ -43,18 +43,21 @@ class ClusterLog:
         return index
 
     def log_and_wake(self, append: Callable[[], int], size_bytes: int, wake: Wake) -> None:
-        """Implement `Wal.log_and_wake`. An append only adds to memory, since Raft's own thread writes the log."""
+        """Call `append`, and then `wake` once Raft has decided the commit. If it might block, only call `wake`.
+
+        An append only adds to memory, since Raft's own thread writes the log.
+        """
         if not self.journal.would_block(size_bytes) and (sequence := append()):
             self.journal.when_decided(sequence, wake)
         else:
             wake()
 
     def is_durable(self, sequence: int) -> bool:
-        """Return whether `wait` would succeed at once."""
+        """Return whether Raft has committed a record, and it may be applied without waiting."""
         return self.journal.may_apply(sequence)
 
     def wait(self, sequence: int) -> None:
-        """Wait until a commit may be applied, as `Wal.wait` does."""
+        """Wait until a commit may be applied: a quorum has it on disk, or only this node if it is asynchronous."""
         self.journal.wait(sequence)
 
     def applied(self, sequence: int) -> None:
@@ -91,12 +94,12 @@ class ShardPart:
         self.covered = self._journal.needed_from() - 1
 
     def note(self, index: int, size_bytes: int) -> None:
-        """Account for a log entry of this shard."""
+        """Advance the shard's last log index, and add the entry's size to the bytes since its checkpoint."""
         self.last_sequence = max(self.last_sequence, index)
         self.size_bytes += size_bytes
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """Add OPERATIONS or an ABORT. Raises NotPrimaryError."""
+        """Append an OPERATIONS or ABORT record to the Raft log, and return its index. Raises NotPrimaryError."""
         index = self._journal.append(Record(_KINDS[kind], transaction, {self._number: body}))
         self.note(index, len(body))
         return index

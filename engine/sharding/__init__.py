@@ -61,6 +61,7 @@ def from_json(json_object: dict[str, Any]) -> Strategy:
 
 
 def _from_json(fields: dict[str, Any]) -> Strategy:
+    """Construct the sharding strategy that a JSON object's `kind` names. Raises ValueError for an unknown kind."""
     kind = fields["kind"]
     if kind == "reference":
         return ReferenceStrategy()

@@ -23,7 +23,7 @@ TYPES = frozenset({*_INTEGERS, "UUID"})
 
 
 def hashed_in_arrow(strategy: Strategy) -> HashStrategy | None:
-    """Return the strategy if `shard_numbers` supports it, or else None."""
+    """Return the strategy if it hashes only integer or UUID keys, which works on Arrow arrays, or else None."""
     return (
         strategy
         if isinstance(strategy, HashStrategy) and all(one.type in TYPES for one in strategy.key)
@@ -72,6 +72,7 @@ def halves(column: pa.Array, kind: str) -> tuple[Any, Any]:
 
 
 def _hashes(column: pa.Array, kind: str) -> Any:
+    """Return a NumPy array with the stable hash of each value in an integer or UUID column."""
     import numpy as np
 
     low, high = halves(column, kind)

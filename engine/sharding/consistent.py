@@ -30,15 +30,15 @@ class ConsistentHashStrategy(HashStrategy):
         return "consistent hash"
 
     def shard_of_hash(self, key_hash: int) -> int:
-        """Return the shard for a stable hash."""
+        """Return the shard that owns a hash's slot, which is given by its top 12 bits."""
         return slot_table(self.shard_count)[key_hash >> 32 - SLOT_BITS]
 
     def shard_of_hash_sql(self, key_hash: str) -> str:
-        """Return INTEGER SQL that computes `shard_of_hash` of a UBIGINT expression."""
+        """Return INTEGER SQL that looks up the shard of a UBIGINT hash in the slot table."""
         return f"{_slot_table_sql(self.shard_count)}[({key_hash} >> {32 - SLOT_BITS})::BIGINT + 1]::INTEGER"
 
     def describe_shard(self, shard: int) -> str:
-        """Return a human-readable description of a shard's keys."""
+        """Describe a shard's share of the keys, such as "1024 of 4096 hash slots"."""
         return f"{slot_table(self.shard_count).count(shard)} of {SLOTS} hash slots"
 
 
@@ -64,5 +64,6 @@ def slot_table(shard_count: int) -> tuple[int, ...]:
 
 @lru_cache(maxsize=64)
 def _slot_table_sql(shard_count: int) -> str:
+    """Return an SQL list constant with the shard of each of the 4096 hash slots."""
     # DuckDB binds a list written as a string thirty times faster than one written as 4096 literals.
     return f"('[{','.join(map(str, slot_table(shard_count)))}]'::USMALLINT[])"

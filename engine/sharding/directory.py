@@ -176,4 +176,5 @@ class DirectoryStrategy:
         }
 
     def _values_of(self, shard: int) -> list[Value]:
+        """Return the key values that the directory explicitly assigns to a shard."""
         return [value for value, of in self.entries if of == shard]

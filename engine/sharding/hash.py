@@ -58,11 +58,11 @@ class HashStrategy:
         return self.shard_of_hash_sql(combine_sql(parts))
 
     def shard_of_hash(self, key_hash: int) -> int:
-        """Return the shard for a stable hash."""
+        """Return the shard for a 32-bit hash, dividing the hash range into one equal part per shard."""
         return key_hash * self.shard_count >> 32
 
     def shard_of_hash_sql(self, key_hash: str) -> str:
-        """Return INTEGER SQL that computes `shard_of_hash` of a UBIGINT expression."""
+        """Return INTEGER SQL that scales a 32-bit hash, given as a UBIGINT expression, to a shard number."""
         return f"({key_hash} * {self.shard_count} >> 32)::INTEGER"
 
     def shards_for(self, predicates: Predicates) -> frozenset[int]:
@@ -76,6 +76,7 @@ class HashStrategy:
         return frozenset(self._shard_of_canonical(key) for key in keys)
 
     def _shard_of_canonical(self, canonical: Sequence[Any]) -> int:
+        """Hash a key whose values are already in canonical form, and return its shard."""
         return self.shard_of_hash(
             combine(
                 NULL_HASH if part is None else key_type.hash(part)

@@ -93,14 +93,17 @@ class IntegerType(KeyType):
     _EXACT_IN_FLOAT = 1 << 24
 
     def canonical(self, value: Value) -> int:
+        """Return an integer or Boolean as a plain int. Raises DataError for other types."""
         if isinstance(value, int):
             return value if type(value) is int else int(value)
         raise self.mismatch(value)
 
     def hash(self, canonical: int) -> int:
+        """Return the stable 32-bit hash of an integer, which is the same for every column width."""
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of an integer or Boolean column, in the form that suits its width."""
         if self.name in ("HUGEINT", "UHUGEINT"):
             return stable_hash.hash_wide_sql(column, self.name)
         if self.name == "UBIGINT":
@@ -108,6 +111,7 @@ class IntegerType(KeyType):
         return stable_hash.hash_integer_sql(column if self.name == "BIGINT" else f"{column}::BIGINT")
 
     def coerce(self, value: Value) -> Value:
+        """Return the integer or Boolean that a literal certainly equals for this column, or UNDECIDED."""
         if isinstance(value, bool):
             return value if self.name == "BOOLEAN" else UNDECIDED
         if self.name == "BOOLEAN":
@@ -134,6 +138,7 @@ class DecimalType(KeyType):
         self.scale = scale
 
     def canonical(self, value: Value) -> Decimal:
+        """Return a finite Decimal or an integer as a Decimal. Raises DataError for anything else."""
         if isinstance(value, Decimal) and value.is_finite():
             return value
         if isinstance(value, int):
@@ -141,12 +146,14 @@ class DecimalType(KeyType):
         raise self.mismatch(value)
 
     def hash(self, canonical: Decimal) -> int:
+        """Return a decimal's stable hash: as an integer if it is whole, or else of its unsigned digits."""
         integer = int(canonical)
         if integer == canonical:
             return stable_hash.hash_integer(integer)
         return stable_hash.hash_bytes(f"{canonical.copy_abs():f}".strip("0").encode())
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for a DECIMAL column's stable hash: as an integer if whole, or else of its unsigned digits."""
         if self.width - self.scale <= 18:
             integral = stable_hash.hash_integer_sql(f"{column}::BIGINT")
         else:
@@ -159,6 +166,7 @@ class DecimalType(KeyType):
         return f"CASE WHEN {fractional} THEN {stable_hash.hash_bytes_sql(digits)} ELSE {integral} END"
 
     def coerce(self, value: Value) -> Value:
+        """Return a literal as a Decimal if it fits the column's precision and scale exactly, or else UNDECIDED."""
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             value = Decimal(value)
         if isinstance(value, float):
@@ -178,7 +186,10 @@ class DecimalType(KeyType):
         return value == 0 or (lowest >= -self.scale and value.adjusted() < self.width - self.scale)
 
     def _coerce_float(self, value: float) -> Value:
-        """Coerce a float, to whose type DuckDB casts the column. A FLOAT distinguishes only 6 decimal digits."""
+        """Return a float as a Decimal if it fits exactly and the column has at most 6 digits, or else UNDECIDED.
+
+        DuckDB casts the column to the float's type, and a FLOAT distinguishes only 6 decimal digits.
+        """
         if self.width > 6 or value - value != 0.0:
             return UNDECIDED
         exact = Decimal(repr(value))
@@ -202,19 +213,23 @@ class FloatType(KeyType):
         return int(bits if bits < self._SIGN else self._SIGN - bits)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert an order-preserving integer back to the float that it encodes."""
         return struct.unpack(
             "<d", struct.pack("<Q", canonical if canonical >= 0 else self._SIGN - canonical)
         )[0]
 
     def hash(self, canonical: int) -> int:
+        """Return the stable hash of a float's IEEE 754 bits, given its order-preserving integer."""
         return stable_hash.hash_integer(canonical if canonical >= 0 else self._SIGN - canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a column's bits as a DOUBLE, with −0.0 and NaNs normalized."""
         # Adding zero turns −0.0 into 0.0.
         double = f"CASE WHEN system.main.isnan({column}) THEN 'nan'::DOUBLE ELSE {column}::DOUBLE + 0 END"
         return stable_hash.hash_unsigned_sql(f"({double})::BIT::UBIGINT")
 
     def coerce(self, value: Value) -> Value:
+        """Return the float that a numeric literal certainly equals for this column, or UNDECIDED."""
         if isinstance(value, bool) or not isinstance(value, (int, float, Decimal)):
             return UNDECIDED
         try:
@@ -232,6 +247,7 @@ class FloatType(KeyType):
         return double if double == value and self._is_exact(double) else UNDECIDED
 
     def _is_exact(self, value: float) -> bool:
+        """Return whether the column's type, FLOAT or DOUBLE, can store a value without rounding."""
         if self.name == "DOUBLE":
             return True
         try:
@@ -248,6 +264,7 @@ class TextType(KeyType):
         self.ordered = name == "VARCHAR"
 
     def canonical(self, value: Value) -> bytes:
+        """Return a string's UTF-8 bytes. Raises DataError for any other value, or one that cannot be encoded."""
         if not isinstance(value, str):
             raise self.mismatch(value)
         try:
@@ -256,21 +273,27 @@ class TextType(KeyType):
             raise self.mismatch(value) from None
 
     def value_of(self, canonical: bytes) -> Value:
+        """Decode canonical UTF-8 bytes back to a string."""
         return canonical.decode()
 
     def hash(self, canonical: bytes) -> int:
+        """Return the stable 32-bit hash of a string's UTF-8 bytes."""
         return stable_hash.hash_bytes(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a column's text."""
         return stable_hash.hash_bytes_sql(self.comparable_sql(column))
 
     def comparable_sql(self, column: str) -> str:
+        """Return SQL for a column as VARCHAR, casting an ENUM or BIT."""
         return column if self.name == "VARCHAR" else f"{column}::VARCHAR"
 
     def literal(self, value: Value) -> str:
+        """Return a string as an SQL constant in parentheses, without a cast to the column's type."""
         return f"({sql_literal(value)})"
 
     def coerce(self, value: Value) -> Value:
+        """Return a valid string unchanged, or else UNDECIDED. For BIT, it may contain only 0 and 1."""
         if not isinstance(value, str) or (self.name == "BIT" and not re.fullmatch("[01]+", value)):
             return UNDECIDED
         try:
@@ -284,17 +307,21 @@ class BlobType(KeyType):
     """A BLOB sorts by its bytes, and hashes like a VARCHAR with the same bytes."""
 
     def canonical(self, value: Value) -> bytes:
+        """Return a bytes-like value as bytes. Raises DataError for other types."""
         if isinstance(value, (bytes, bytearray, memoryview)):
             return bytes(value)
         raise self.mismatch(value)
 
     def hash(self, canonical: bytes) -> int:
+        """Return the stable 32-bit hash of a BLOB's bytes."""
         return stable_hash.hash_bytes(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a BLOB column's bytes."""
         return stable_hash.hash_bytes_sql(column)
 
     def coerce(self, value: Value) -> Value:
+        """Return the bytes of a bytes-like value or of an ASCII string without escapes, or else UNDECIDED."""
         if isinstance(value, str) and value.isascii() and "\\" not in value:
             return value.encode()
         return bytes(value) if isinstance(value, (bytes, bytearray, memoryview)) else UNDECIDED
@@ -307,20 +334,25 @@ class UuidType(KeyType):
     _TEXT = re.compile(r"[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}|[0-9a-fA-F]{32}")
 
     def canonical(self, value: Value) -> int:
+        """Return a UUID as an unsigned 128-bit integer. Raises DataError for other types."""
         if isinstance(value, UUID):
             return value.int
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert an unsigned 128-bit integer back to a UUID."""
         return UUID(int=canonical)
 
     def hash(self, canonical: int) -> int:
+        """Return the stable 32-bit hash of a UUID's 128-bit integer."""
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a UUID column, read as an unsigned 128-bit integer."""
         return stable_hash.hash_wide_sql(f"{column}::UHUGEINT", "UHUGEINT")
 
     def coerce(self, value: Value) -> Value:
+        """Return a UUID, or its hexadecimal text parsed as one. Anything else gives UNDECIDED."""
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return UUID(value)
         return value if isinstance(value, UUID) else UNDECIDED

@@ -58,6 +58,7 @@ def types_of(key: Sequence[KeyColumn]) -> tuple[KeyType, ...]:
 
 
 def _type_of(column: KeyColumn) -> KeyType:
+    """Return the key type that compares and hashes a column. Raises NotSupportedError if it cannot be a shard key."""
     found = find_key_type(column.type)
     if found is None:
         raise NotSupportedError(

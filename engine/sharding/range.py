@@ -136,6 +136,7 @@ class RangeStrategy:
         }
 
     def _point(self, values: Sequence[Value]) -> Point:
+        """Convert a key's values to a tuple that sorts in range order, with NULL after every value."""
         return tuple(
             [
                 _NULL if value is None else (_VALUE, key_type.canonical(value))
@@ -144,6 +145,7 @@ class RangeStrategy:
         )
 
     def _literals(self, bound: Sequence[Value]) -> tuple[str, ...]:
+        """Return a range bound's values as SQL constants that can be compared with the key columns."""
         return tuple(key_type.literal(value) for key_type, value in zip(self.types, bound, strict=True))
 
     def _search_sql(self, columns: Sequence[str], first: int, last: int) -> str:
@@ -176,6 +178,7 @@ class RangeStrategy:
 
 
 def _part(canonical: Any) -> tuple[int, Any]:
+    """Return the sortable (rank, value) pair for one key column, which puts NULL after every value."""
     return _NULL if canonical is None else (_VALUE, canonical)
 
 

@@ -88,6 +88,7 @@ def possible_keys(restrictions: Sequence[Restriction]) -> list[tuple[Any, ...]] 
 
 
 def _with_values(found: Restriction, key_type: KeyType, predicate: OneOf) -> Restriction:
+    """Narrow a restriction to the values of an `=` or IN predicate. An uncertain literal leaves it unchanged."""
     values: set[Any] = set()
     for value in predicate.values:
         coerced = None if value is None else key_type.coerce(value)

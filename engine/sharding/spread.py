@@ -60,6 +60,7 @@ class SpreadStrategy:
 
 
 def _no_key() -> NotSupportedError:
+    """Return the error for asking which shard holds a row of a table without a shard key."""
     return NotSupportedError(
         "cannot determine the shard of a row in a table without a shard key",
         hint="Shard the table by a key to locate rows by that key.",

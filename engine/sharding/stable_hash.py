@@ -43,7 +43,7 @@ def mix(low: int, high: int) -> int:
 
 
 def mix_sql(low: str, high: str) -> str:
-    """Return SQL for `mix` of two UBIGINT expressions below 2^32."""
+    """Return SQL that mixes two UBIGINT expressions below 2^32 into one 32-bit hash."""
     state = f"(system.main.xor({low} * {FIRST_MULTIPLIER} + {high}, {FLIP}) % {FIRST_PRIME})"
     for multiplier, addend, prime in LATER_ROUNDS:
         state = f"(system.main.xor({state} * {multiplier} + {addend}, {FLIP}) % {prime})"
@@ -62,19 +62,19 @@ def hash_integer(value: int) -> int:
 
 
 def hash_integer_sql(integer: str) -> str:
-    """Return SQL for `hash_integer` of a BIGINT expression. NULL gives NULL_HASH."""
+    """Return SQL for the stable 32-bit hash of a BIGINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::BIGINT)"
     return mix_sql(f"({given} & {MASK_32})::UBIGINT", f"({given} >> 32 & {MASK_32})::UBIGINT")
 
 
 def hash_unsigned_sql(integer: str) -> str:
-    """Return SQL for `hash_integer` of a UBIGINT expression. NULL gives NULL_HASH."""
+    """Return SQL for the stable 32-bit hash of a UBIGINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::UBIGINT)"
     return mix_sql(f"({given} & {MASK_32})", f"({given} >> 32)")
 
 
 def hash_wide_sql(integer: str, type_: str) -> str:
-    """Return SQL for `hash_integer` of a HUGEINT or UHUGEINT expression. NULL gives NULL_HASH."""
+    """Return SQL for the stable 32-bit hash of a HUGEINT or UHUGEINT expression. NULL gives NULL_HASH."""
     given = f"coalesce({integer}, {NULL_STAND_IN}::{type_})"
     words = [f"({given} >> {shift} & {MASK_32})::UBIGINT" for shift in (0, 32, 64, 96)]
     word = mix_sql(words[0], words[1])
@@ -89,7 +89,7 @@ def hash_bytes(data: bytes) -> int:
 
 
 def hash_bytes_sql(data: str) -> str:
-    """Return SQL for `hash_bytes` of a BLOB, or of a VARCHAR's UTF-8 bytes. NULL gives NULL_HASH."""
+    """Return SQL for the stable MD5-based hash of a BLOB, or of a VARCHAR's UTF-8 bytes. NULL gives NULL_HASH."""
     # md5_number reads the digest as little-endian. md5_number_upper would be more direct, but is five times slower.
     return f"coalesce(system.main.md5_number({data}) >> 96, {NULL_HASH})::UBIGINT"
 
@@ -100,5 +100,5 @@ def combine(hashes: Iterable[int]) -> int:
 
 
 def combine_sql(hashes: Iterable[str]) -> str:
-    """Return SQL for `combine` of UBIGINT expressions."""
+    """Return SQL that combines the UBIGINT hashes of a key's columns, in order, into the hash of the key."""
     return reduce(mix_sql, hashes)

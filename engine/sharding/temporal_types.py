@@ -47,12 +47,15 @@ class _Calendar(KeyType):
         raise self.mismatch(text)
 
     def is_shared(self, canonical: int) -> bool:
+        """Return whether a canonical form is an end of the range, to which all values beyond it are clamped."""
         return canonical in (self.first, self.last)
 
     def hash(self, canonical: int) -> int:
+        """Return the stable hash of a date's days, or a timestamp's microseconds, since 1970."""
         return stable_hash.hash_integer(canonical)
 
     def literal(self, value: Value) -> str:
+        """Return a value as a typed SQL constant. Raises DataError at or beyond the ends of the years 2 to 9998."""
         if self.is_shared(self.canonical(value)):
             raise DataError(
                 f"{value} cannot be used in a shard clause",
@@ -70,6 +73,7 @@ class DateType(_Calendar):
     _TEXT = re.compile(r"[0-9]{4}-[0-9]{2}-[0-9]{2}")
 
     def canonical(self, value: Value) -> int:
+        """Return a date's days since 1970, clamped to the years 2 to 9998. Raises DataError for other types."""
         if isinstance(value, date) and not isinstance(value, datetime):
             return self.within(value.toordinal() - 719_163)
         if isinstance(value, str):
@@ -77,14 +81,17 @@ class DateType(_Calendar):
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert days since 1970 back to a date."""
         return _EPOCH.date() + timedelta(days=canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a DATE column's days since 1970, clamped to the years 2 to 9998."""
         below = f"system.main.least({column}, DATE '9998-12-31')"
         clamped = f"system.main.greatest({below}, DATE '0002-01-01') - DATE '1970-01-01'"
         return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {clamped} END")
 
     def coerce(self, value: Value) -> Value:
+        """Return the date for a date, its ISO text or a naive midnight timestamp, or else UNDECIDED."""
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return _parsed(date, value)
         if isinstance(value, datetime):
@@ -108,6 +115,7 @@ class TimestampType(_Calendar):
         self.step_us = {"TIMESTAMP_S": 1_000_000, "TIMESTAMP_MS": 1000}.get(name, 1)
 
     def canonical(self, value: Value) -> int:
+        """Return microseconds since 1970, clamped to the years 2 to 9998. Raises DataError for the wrong type."""
         if isinstance(value, datetime):
             if value.tzinfo is None and self.zoned and value not in (datetime.min, datetime.max):
                 raise self.mismatch(value)
@@ -117,29 +125,35 @@ class TimestampType(_Calendar):
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert microseconds since 1970 back to a datetime, which is in UTC for a type with a time zone."""
         return (_EPOCH_UTC if self.zoned else _EPOCH) + canonical * MICROSECOND
 
     def is_shared(self, canonical: int) -> bool:
+        """Return whether several timestamps have this canonical form, because of clamping or lost nanoseconds."""
         return self.name == "TIMESTAMP_NS" or super().is_shared(canonical)
 
     def comparable_sql(self, column: str) -> str:
+        """Return SQL for a timestamp column at microsecond precision, truncating nanoseconds."""
         if self.name == "TIMESTAMP_NS":
             cut = f"system.main.make_timestamp(system.main.epoch_ns({column}) // 1000)"
             return f"CASE WHEN system.main.isfinite({column}) THEN {cut} ELSE {column}::TIMESTAMP END"
         return column if self.name == self.comparable_name else f"{column}::TIMESTAMP"
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a column's microseconds since 1970, clamped to the years 2 to 9998."""
         maker = f"system.main.make_timestamp{'tz' if self.zoned else ''}"
         ends = f"{maker}({self.last})), {maker}({self.first})"
         clamped = f"system.main.epoch_us(system.main.greatest(system.main.least({self.comparable_sql(column)}, {ends}))"
         return stable_hash.hash_integer_sql(f"CASE WHEN {column} IS NOT NULL THEN {clamped} END")
 
     def literal(self, value: Value) -> str:
+        """Return a timestamp as an SQL constant of microsecond precision. Raises DataError if it would be clamped."""
         if _Calendar.is_shared(self, self.canonical(value)):
             return super().literal(value)
         return f"CAST({sql_literal(value)} AS {self.comparable_name})"
 
     def coerce(self, value: Value) -> Value:
+        """Return a literal as a datetime, or UNDECIDED unless it suits the column's precision and use of a zone."""
         if isinstance(value, str):
             if not (self._ZONED_TEXT if self.zoned else self._TEXT).fullmatch(value):
                 return UNDECIDED
@@ -159,6 +173,7 @@ class TimeType(KeyType):
     _TEXT = re.compile(r"[0-9]{2}:[0-9]{2}:[0-9]{2}(\.[0-9]{1,6})?")
 
     def canonical(self, value: Value) -> int:
+        """Return a time without a zone as microseconds since midnight. Raises DataError for other values."""
         if isinstance(value, time) and value.tzinfo is None:
             return _since_midnight_us(value)
         if value == "24:00:00":
@@ -166,24 +181,31 @@ class TimeType(KeyType):
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert microseconds since midnight back to a time. Raises DataError for 24:00:00."""
         return _time_of(canonical, None)
 
     def is_shared(self, canonical: int) -> bool:  # noqa: ARG002
+        """Return whether several times share each canonical form, as in TIME_NS, whose nanoseconds are lost."""
         return self.name == "TIME_NS"
 
     def hash(self, canonical: int) -> int:
+        """Return the stable hash of a time's microseconds since midnight."""
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a time column's microseconds since midnight."""
         return stable_hash.hash_integer_sql(self.comparable_sql(column))
 
     def comparable_sql(self, column: str) -> str:
+        """Return SQL for a time column as microseconds since midnight."""
         return f"system.main.epoch_us({column})"
 
     def literal(self, value: Value) -> str:
+        """Return a time as an SQL integer of microseconds since midnight."""
         return str(self.canonical(value))
 
     def coerce(self, value: Value) -> Value:
+        """Return a time without a zone, parsing it from ISO text if necessary, or else UNDECIDED."""
         if isinstance(value, str) and self._TEXT.fullmatch(value):
             return _parsed(time, value)
         return value if isinstance(value, time) and value.tzinfo is None else UNDECIDED
@@ -197,6 +219,7 @@ class ZonedTimeType(KeyType):
     _TEXT = re.compile(r"24:00:00([+-])([0-9]{2})(?::([0-9]{2}))?(?::([0-9]{2}))?")
 
     def canonical(self, value: Value) -> int:
+        """Pack a time and its UTC offset into one integer. Raises DataError for a value without both."""
         if isinstance(value, time) and (offset := value.utcoffset()) is not None:
             return self._packed(_since_midnight_us(value), offset // timedelta(seconds=1))
         if isinstance(value, str) and (parts := self._TEXT.fullmatch(value)):
@@ -206,26 +229,33 @@ class ZonedTimeType(KeyType):
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Unpack a canonical integer into a time with its UTC offset. Raises DataError for 24:00:00."""
         local_us, offset_s = divmod(canonical, self._OFFSETS)
         return _time_of(local_us, timezone(timedelta(seconds=offset_s - self._OFFSETS // 2)))
 
     def _packed(self, local_us: int, offset_s: int) -> int:
+        """Return one integer with the local microseconds in its high bits and the UTC offset in its low 17."""
         return local_us * self._OFFSETS + offset_s + self._OFFSETS // 2
 
     def hash(self, canonical: int) -> int:
+        """Return the stable hash of a packed local time and UTC offset."""
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of a column's local time and UTC offset, packed into one integer."""
         return stable_hash.hash_integer_sql(self.comparable_sql(column))
 
     def comparable_sql(self, column: str) -> str:
+        """Return SQL that packs a column's local time and UTC offset into one integer."""
         offset = f"system.main.date_part('timezone', {column})"
         return f"(system.main.epoch_us({column}) * {self._OFFSETS} + {offset} + {self._OFFSETS // 2})"
 
     def literal(self, value: Value) -> str:
+        """Return a time and its UTC offset as one packed SQL integer."""
         return str(self.canonical(value))
 
     def coerce(self, value: Value) -> Value:
+        """Return a time that has a zone unchanged. Anything else, including text, gives UNDECIDED."""
         return value if isinstance(value, time) and value.tzinfo is not None else UNDECIDED
 
 
@@ -235,20 +265,25 @@ class IntervalType(KeyType):
     discrete = True
 
     def canonical(self, value: Value) -> int:
+        """Return a timedelta's total microseconds. Raises DataError for other types."""
         if isinstance(value, timedelta):
             return value // MICROSECOND
         raise self.mismatch(value)
 
     def value_of(self, canonical: int) -> Value:
+        """Convert total microseconds back to a timedelta."""
         return canonical * MICROSECOND
 
     def hash(self, canonical: int) -> int:
+        """Return the stable hash of an interval's total microseconds."""
         return stable_hash.hash_integer(canonical)
 
     def hash_sql(self, column: str) -> str:
+        """Return SQL for the stable hash of an INTERVAL column's total microseconds."""
         return stable_hash.hash_wide_sql(self.comparable_sql(column), "HUGEINT")
 
     def comparable_sql(self, column: str) -> str:
+        """Return HUGEINT SQL for an interval's total microseconds, counting a month as 30 days."""
         def part(name: str) -> str:
             return f"system.main.date_part('{name}', {column})"
 
@@ -257,17 +292,21 @@ class IntervalType(KeyType):
         return f"({days}::HUGEINT * {_DAY_US} + {rest})"
 
     def literal(self, value: Value) -> str:
+        """Return an interval as a HUGEINT constant of its total microseconds."""
         return f"{self.canonical(value)}::HUGEINT"
 
     def coerce(self, value: Value) -> Value:
+        """Return a timedelta unchanged. Anything else, including text, gives UNDECIDED."""
         return value if isinstance(value, timedelta) else UNDECIDED
 
 
 def _since_midnight_us(value: time) -> int:
+    """Return a time of day as microseconds since midnight, ignoring its zone."""
     return ((value.hour * 60 + value.minute) * 60 + value.second) * 1_000_000 + value.microsecond
 
 
 def _time_of(since_midnight_us: int, zone: timezone | None) -> time:
+    """Convert microseconds since midnight to a time in `zone`. Raises DataError for 24:00:00."""
     if since_midnight_us == _DAY_US:
         raise DataError("time 24:00:00 cannot be represented in Python", sqlstate="22008")
     return (_EPOCH + since_midnight_us * MICROSECOND).time().replace(tzinfo=zone)

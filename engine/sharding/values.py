@@ -57,7 +57,7 @@ def to_json(value: Value) -> Any:
 
 
 def from_json(value: Any) -> Value:
-    """Decode the output of `to_json`. Raises CatalogFileError for anything else."""
+    """Decode a shard key value from its JSON form in the catalog. Raises CatalogFileError if it is invalid."""
     if value is None or isinstance(value, (bool, int, str)):
         return value
     try:

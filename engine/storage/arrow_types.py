@@ -61,6 +61,7 @@ def parsed(texts: Sequence[pa.Array], columns: Sequence[Column]) -> pa.RecordBat
 
 
 def _parsed(texts: pa.Array, kind: str) -> pa.Array:
+    """Parse an Arrow string array as one DuckDB type. Raises ValueError if DuckDB might read a value differently."""
     if kind == "VARCHAR":
         return texts
     if kind == "UUID":
@@ -85,7 +86,7 @@ def _are_certain(texts: pa.Array, kind: str) -> bool:
 
 
 def _uuids(texts: pa.Array) -> pa.Array:
-    """Parse texts that all have 32 hexadecimal digits, and all or none of them the usual hyphens."""
+    """Parse strings of 32 hexadecimal digits, all or none with hyphens, into Arrow UUIDs. Raises ValueError."""
     present = texts.drop_null() if texts.null_count else texts
     (data, lengths), count = _joined(present), len(present)
     has_hyphens = (lengths == 36).all() and all(data[at::36] == b"-" * count for at in _HYPHENS)

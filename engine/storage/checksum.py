@@ -60,6 +60,7 @@ def _sql(table: str, columns: Sequence[Column]) -> str:
 
 
 def _value(column: Column) -> str:
+    """Return SQL that encodes a column's normalized value for the checksum, as `length:text`, or `N` for NULL."""
     name = f"TRY({quote_identifier(column.name)})"  # A generated column may fail for a row.
     if column.type in ("FLOAT", "DOUBLE"):
         name = f"({name} + 0)"

@@ -28,6 +28,7 @@ def converter() -> Iterator[duck.Connection]:
 
 @cache
 def _instance(process: int) -> duck.Connection:  # noqa: ARG001  (a forked child needs its own)
+    """Return the process's empty DuckDB instance for conversions, opening it on first use."""
     return duck.open_instance()
 
 

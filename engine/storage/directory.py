@@ -231,7 +231,10 @@ def check_checkpoint_space(path: Path, needed_bytes: int) -> None:
 
 
 def file_error(error: OSError, what: str) -> OperationalError:
-    """Convert an OSError. `what` describes the failed operation, including the file's path."""
+    """Convert an OSError to an OperationalError with a matching SQLSTATE and hint.
+
+    `what` describes the failed operation, including the file's path.
+    """
     reason = error.strerror or str(error)
     if isinstance(error, PermissionError):
         sqlstate, hint = "42501", "Check the owner and the permissions of the directory and the files in it."
@@ -279,6 +282,7 @@ def _check_is_ours(path: Path, create: bool) -> None:
 
 
 def _is_our_name(name: str) -> bool:
+    """Return whether a name is that of a standard entry of a data directory, or of an audit or slow query log."""
     return name in _OURS or (name.endswith(".jsonl") and name.split(".")[0] in _OUR_LINES)
 
 
@@ -299,6 +303,7 @@ def _check_is_whole(path: Path, create: bool) -> None:
 
 
 def _no_database(path: Path) -> OperationalError:
+    """Return the error (58P01) for a path that holds no database."""
     return OperationalError(f'there is no database at "{path}"', sqlstate="58P01", hint="Check the path.")
 
 

@@ -148,7 +148,7 @@ _options: weakref.WeakKeyDictionary[Connection, tuple[int | None, str | None]] =
 
 
 def options_of(instance: Connection) -> tuple[int | None, str | None]:
-    """Return the arguments with which `open_instance` opened an instance."""
+    """Return the thread count and memory limit with which an instance was opened. None means DuckDB's default."""
     return _options[instance]
 
 
@@ -173,7 +173,7 @@ def is_valid(instance: Connection, query: str) -> bool:
 
 
 def try_close(instance: Connection) -> bool:
-    """Close an instance with all its connections. Returns False if one of them is busy."""
+    """Close an instance with all its connections. Return False if one of them is busy."""
     try:
         instance.close()
     except _duckdb.ResourceInUseException:
@@ -221,6 +221,7 @@ def set_memory_retry(connection: Connection, retry: Callable[[Callable[[], Conne
 def _execute(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None
 ) -> Connection:
+    """Run a statement once, without an out-of-memory retry, and translate DuckDB's exceptions to errors.Error."""
     statement = parsed or sql
     try:
         return (
@@ -266,7 +267,7 @@ _CLEAN_UP_RETRIES, _CLEAN_UP_PAUSE_S = 20, 0.01
 
 
 def clean_up(connection: Connection, sql: str) -> None:
-    """Run a cleanup statement, even if the current statement was canceled. Raises errors.Error."""
+    """Run a cleanup statement despite any cancellation, retrying briefly if out of memory. Raises errors.Error."""
     with interruption.uninterruptible():
         for _ in range(_CLEAN_UP_RETRIES):
             try:
@@ -400,7 +401,7 @@ def abandon(connection: Connection) -> None:
 
 
 def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa.Schema:
-    """Return the schema that `arrow_stream` would have for a query. Raises errors.Error."""
+    """Return a query's lossless Arrow schema, without reading its rows. Raises errors.Error."""
     sql = f"SELECT * FROM ({sql}) LIMIT 0"
     _export(connection, _EXACT)
     try:
@@ -412,7 +413,7 @@ def arrow_schema(connection: Connection, sql: str, parameters: Parameters) -> pa
 def relation(
     connection: Connection, sql: str, parameters: Parameters, parsed: Statement | None = None
 ) -> Relation:
-    """Bind a query for `open_export` to run. `parsed` is as in `execute`. Raises errors.Error."""
+    """Bind a query, and return it as a relation to run later. `parsed` saves parsing `sql`. Raises errors.Error."""
     statement, bind = parsed or sql, _with_full_api(connection).sql
     try:
         made = bind(statement) if parameters is None else bind(statement, params=parameters)
@@ -498,6 +499,7 @@ def _for_exact_arrow(relation: Relation) -> Relation:
 
 
 def _has_such_state(kind: Any) -> bool:
+    """Return whether a type is or contains an aggregate state whose lossless Arrow export would crash DuckDB."""
     if "AGGREGATE_STATE" not in str(kind):
         return False
     is_nested = kind.id in ("list", "array", "struct", "map", "union", "tuple")
@@ -508,7 +510,7 @@ _COPIES = "Arrow output on a DB-API result"
 
 
 def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa.RecordBatchReader:
-    """Export the pending result of `execute` as `open_export` does. `is_exporting` must be true.
+    """Stream the unfetched result of `execute` as Arrow, in the client's format. `is_exporting` must be true.
 
     DuckDB first materializes all rows, regardless of its memory limit.
     """
@@ -519,7 +521,7 @@ def export_waiting(connection: Connection, batch_rows: int, sql: str = "") -> pa
 
 
 def prepare_export(connection: Connection) -> None:
-    """Make `is_exporting` true for the next statement. Raises errors.Error."""
+    """Switch a connection to the Arrow format of DuckDB's client, for its next statement. Raises errors.Error."""
     _export(connection, _AS_CLIENT)
 
 
@@ -544,7 +546,7 @@ _exporting: weakref.WeakKeyDictionary[Connection, frozenset[str] | None] = weakr
 
 
 def _export(connection: Connection, wanted: frozenset[str]) -> None:
-    """Set exactly the `wanted` settings of `_EXPORTED` on a connection.
+    """Choose a connection's Arrow format: the `wanted` settings get the client's defaults, and the rest are reset.
 
     They persist, and each change takes about 0.1 ms. Raises errors.Error.
     """

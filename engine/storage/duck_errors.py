@@ -99,7 +99,7 @@ def translate(error: _duckdb.Error, sql: str = "") -> errors.Error:
 
 
 def translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
-    """Translate an exception of which only the class and the text are known."""
+    """Return the errors.Error for a DuckDB exception's class and text, and report it to the error monitor."""
     error = _classified(duck_class, text, sql)
     # A commit that cannot be reverted invalidates the instance, but reports only its own error.
     may_be_fatal = (
@@ -110,6 +110,7 @@ def translated(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.E
 
 
 def _classified(duck_class: type[_duckdb.Error], text: str, sql: str) -> errors.Error:
+    """Build the error for a DuckDB exception, deriving its SQLSTATE, hint and position from its class and text."""
     if issubclass(duck_class, _duckdb.InterruptException) and (why := interruption.notice()) is not None:
         return why
     message, byte_offset = _message_and_offset(text)

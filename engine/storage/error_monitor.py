@@ -46,7 +46,7 @@ class ErrorMonitor:
         self._listeners.clear()
 
     def note(self, error: Error, *, may_be_fatal: bool) -> None:
-        """Record an error before its caller sees it."""
+        """Record an error before its caller sees it. If it may be fatal, have all listeners check their instances."""
         self.serial = next(self._serials)
         if error.sqlstate == OUT_OF_MEMORY:
             self.out_of_memory_at_s = time.monotonic()

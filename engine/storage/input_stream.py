@@ -39,6 +39,7 @@ def registered_stream(
 
 
 def _watched(batches: Iterable[pa.RecordBatch], failure: list[Exception]) -> Iterator[pa.RecordBatch]:
+    """Yield the batches, and save any exception in `failure` before DuckDB reduces it to text."""
     try:
         yield from batches
     except Exception as error:

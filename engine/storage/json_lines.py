@@ -70,10 +70,12 @@ class JsonLines:
         return entries[-count:]
 
     def _rotated_path(self, number: int) -> Path:
+        """Return the path of a rotated log file, such as `audit.1.jsonl`. Higher numbers are older."""
         return self._path.with_name(f"{self._path.stem}.{number}{self._path.suffix}")
 
 
 def _parsed(line: bytes) -> dict[str, Any] | None:
+    """Parse a log line as a JSON object. Return None if it is torn or anything else."""
     try:
         found = json.loads(line)
     except ValueError:

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 
 
 def _instance() -> duck.Connection:
+    """Open a new single-threaded, in-memory DuckDB instance for writing a file."""
     return duck.guarded(lambda: duckdb.connect(":memory:", config={"threads": 1}))
 
 

@@ -246,7 +246,7 @@ class SegmentedLog:
             self.kept_from = sequence
 
     def stop_timestamps(self) -> None:
-        """Undo `start_timestamps`."""
+        """Stop timestamping new entries, and stop retaining entries from truncation."""
         with self._lock:
             self._clock = None
 
@@ -309,11 +309,13 @@ class SegmentedLog:
     # Except for `_read`, the methods below require the caller to hold the lock.
 
     def _check_usable(self, *, outcome_known: bool = True) -> None:
+        """Raise LogFailedError if the log has failed, or InterfaceError if it is closed."""
         self._check_not_failed(outcome_known=outcome_known)
         if self._closed:
             raise InterfaceError(f'the log in "{self._directory}" is closed', sqlstate="08000")
 
     def _check_not_failed(self, *, outcome_known: bool) -> None:
+        """Raise LogFailedError if an earlier I/O failure, such as of an fsync, has left the disk's state unknown."""
         if (failure := self._failure) is not None:
             reason = (isinstance(failure, OSError) and failure.strerror) or type(failure).__name__
             raise LogFailedError(
@@ -323,9 +325,12 @@ class SegmentedLog:
             )
 
     def _releasable(self, before: int) -> int:
+        """Return the sequence before which entries may be deleted: `before`, capped at `kept_from` while timestamping.
+        """
         return before if self._clock is None else min(before, self.kept_from)
 
     def _present_mark(self) -> Mark:
+        """Return a mark with the log's oldest remaining sequence and its last durable one."""
         return Mark(self._segments[0].first_sequence, self._durable)
 
     def _sync_all(self, target: int) -> None:
@@ -341,6 +346,7 @@ class SegmentedLog:
         self._durable = target
 
     def _sync_now(self, descriptor: int) -> None:
+        """Fsync a file. On an error, mark the log as failed until it is reopened, and raise LogFailedError."""
         try:
             self._sync(descriptor)
         except OSError as error:
@@ -358,6 +364,7 @@ class SegmentedLog:
                     self._begin_segment()
 
     def _is_full(self, body_bytes: int) -> bool:
+        """Return whether an entry of this size needs a new segment. An empty segment takes any entry."""
         segment = self._segments[-1]
         is_empty = segment.last_sequence < segment.first_sequence
         return not is_empty and segment.end + body_bytes > self._segment_bytes
@@ -400,6 +407,7 @@ class SegmentedLog:
         self._mark.note(self._present_mark())
 
     def _write(self, parts: list[Buffer], total_bytes: int) -> None:
+        """Write an entry at the end of the last segment, without an fsync. On an error, remove it and raise."""
         segment = self._segments[-1]
         end = segment.end + total_bytes
         try:
@@ -431,6 +439,7 @@ class SegmentedLog:
         raise file_error(error, f'cannot write to the log "{segment.path}"')
 
     def _read(self, segments: list[Segment], first: int, last: int) -> Iterator[Entry]:
+        """Yield the entries from sequence `first` through `last`. Raises LogDamagedError or OperationalError."""
         try:
             for segment in segments:
                 if segment.first_sequence <= last and segment.last_sequence >= first:

@@ -67,8 +67,11 @@ class MarkFile:
         os.close(self._descriptor)
 
     def _write(self, mark: Mark) -> None:
+        """Overwrite the file with the mark and its checksum, without an fsync. Raises OSError."""
         data = _FIELDS.pack(_MAGIC, mark.first, mark.durable)
         os.pwrite(self._descriptor, data + _CHECKSUM.pack(self._checksum(data)), 0)
 
     def _checksum(self, data: bytes) -> int:
+        """Return the CRC-32 of a mark's fields, seeded with the log's identity so that another log's mark is invalid.
+        """
         return crc32(data[: _FIELDS.size], self._seed)

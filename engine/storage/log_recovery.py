@@ -43,7 +43,10 @@ class Recovered:
 def recover(
     directory: Path, identity: Identity, mark_file: MarkFile, sync: Callable[[int], None]
 ) -> Recovered | None:
-    """Verify the log in `directory`, or return None if there is none. Raises LogDamagedError or OSError."""
+    """Verify the log in `directory`, remove a torn tail, fsync the rest, and return its segments.
+
+    Return None if there is no log. Raises LogDamagedError or OSError.
+    """
     mark = mark_file.read()
     paths, left = _segment_paths(directory, mark)
     if not paths:
@@ -89,7 +92,7 @@ def _segment_paths(directory: Path, mark: Mark | None) -> tuple[list[Path], list
 
 
 def _read(paths: list[Path], identity: Identity, mark: Mark | None) -> tuple[list[Segment], int, str | None]:
-    """Return the segments, the last sequence known to be durable, and why the last scan stopped."""
+    """Scan and verify all segments. Return them, the last sequence known durable, and why the last scan stopped."""
     segments: list[Segment] = []
     durable = mark.durable if mark is not None else 0
     problem: str | None = None
@@ -130,6 +133,7 @@ def _make_durable(segment: Segment, durable: int, sync: Callable[[int], None]) -
 
 
 def _incomplete(problem: str) -> LogDamagedError:
+    """Return the LogDamagedError for missing segments, with a hint to restore a backup."""
     return LogDamagedError(
         problem,
         hint="Nothing was changed. Restore the whole database directory from one backup.",

@@ -197,6 +197,7 @@ def _seed(header: bytes) -> int:
 
 
 def _pack_segment_header(identity: Identity, first_sequence: int) -> bytes:
+    """Serialize a segment's 64-byte header: magic, format, shard, first sequence, database ID and CRC-32."""
     database_id = identity.database_id.encode()
     invariant(len(database_id) <= 36, "the identifier of a database fits into the header of a segment")
     header = _SEGMENT_HEADER.pack(_MAGIC, FORMAT, identity.shard, first_sequence, database_id)
@@ -308,6 +309,7 @@ def read_entries(segment: Segment, first: int, last: int) -> Iterator[Entry]:
 
 
 def _read_known_header(file: BinaryIO, segment: Segment, offset: int) -> EntryHeader:
+    """Read an entry header that is known to have been valid. Raises LogDamagedError if it no longer is."""
     try:
         return _read_header(file, segment.seed)
     except Unreadable as problem:
@@ -315,6 +317,7 @@ def _read_known_header(file: BinaryIO, segment: Segment, offset: int) -> EntryHe
 
 
 def _read_header(file: BinaryIO, seed: int) -> EntryHeader:
+    """Read and verify the entry header at the file's position. Raises Unreadable if it is invalid."""
     data = file.read(_ENTRY_HEADER_BYTES)
     if len(data) == _ENTRY_HEADER_BYTES:
         data += file.read(data[-1])
@@ -325,6 +328,7 @@ def _read_header(file: BinaryIO, seed: int) -> EntryHeader:
 
 
 def _check_body(file: BinaryIO, header: EntryHeader) -> None:
+    """Read past an entry's body in chunks. Raises Unreadable if it is truncated or its checksum does not match."""
     checksum, left = 0, header.body_bytes
     while left:
         chunk = file.read(min(left, _READ_BYTES))
@@ -337,6 +341,7 @@ def _check_body(file: BinaryIO, header: EntryHeader) -> None:
 
 
 def _kind(header: EntryHeader) -> EntryKind:
+    """Return the `EntryKind` in a header. Raises LogDamagedError for one that this version does not know."""
     try:
         return EntryKind(header.kind)
     except ValueError:

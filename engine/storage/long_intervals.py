@@ -27,12 +27,15 @@ def has_intervals(kind: Any) -> bool:
 
 
 def checked(value: str, kind: Any) -> str:
-    """Wrap a value, whose type satisfies `has_intervals`, in SQL that fails on overflow."""
+    """Wrap a value that contains intervals in SQL that fails if one overflows Arrow's 64-bit nanoseconds."""
     return f"CASE WHEN {_is_too_long(value, kind, 0)} THEN system.main.error({_TOO_LONG}) ELSE {value} END"
 
 
 def _is_too_long(value: str, kind: Any, depth: int) -> str:
-    """Return the overflow condition, or nothing if the type has no INTERVAL. `depth` counts enclosing lambdas."""
+    """Return SQL that tests whether any interval in a value overflows Arrow, or "" if its type has none.
+
+    `depth` counts enclosing lambdas.
+    """
     if str(kind) == "AGGREGATE_STATE":
         return ""
     match kind.id:
@@ -68,6 +71,7 @@ def _is_too_long(value: str, kind: Any, depth: int) -> str:
 
 
 def _in_any(values: str, element: Any, depth: int) -> str:
+    """Return SQL that tests whether any list element has an interval too long for Arrow, or "" if none can."""
     inner = _is_too_long(f"x{depth}", element, depth + 1)
     each = f"system.main.list_transform({values}, lambda x{depth}: {inner})"
     return inner and f"system.main.list_contains({each}, true)"

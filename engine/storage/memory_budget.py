@@ -173,7 +173,7 @@ class MemoryBudget:
                     raise
 
     def run_small(self, work: Callable[[], _T]) -> _T:
-        """Run repeatable work that needs little memory, and `run_with_reserve` on it only if the pool is full."""
+        """Run small, repeatable work, and retry it in a memory reserve only if it runs out of memory."""
         try:
             return work()
         except OperationalError as error:
@@ -228,6 +228,7 @@ class MemoryBudget:
                 self._is_watched = False
 
     def _watch(self) -> None:
+        """Keep adjusting DuckDB's memory limit in a background thread, until it is settled and nothing is reserved."""
         while True:
             with self._lock:
                 began_s = time.monotonic()
@@ -246,7 +247,7 @@ class MemoryBudget:
         )
 
     def _adjust(self, age_s: float, *, may_spill: bool = False) -> bool:
-        """Set DuckDB's limit for the present reservations. Returns False if this has to be repeated soon."""
+        """Set DuckDB's memory limit for the current reservations. Return False if this has to be repeated soon."""
         is_contended = self._is_contended()
         try:
             if (limit := self.limit_bytes) is None:
@@ -259,13 +260,16 @@ class MemoryBudget:
         return not is_contended
 
     def _is_contended(self) -> bool:
+        """Return whether several statements are running, and memory has run out in the last ten seconds."""
         return self._is_under_pressure and sum(1 for _ in self._statements()) > 1
 
     @property
     def _is_under_pressure(self) -> bool:
+        """Return whether DuckDB ran out of memory, or a statement was canceled to free some, in the last 10 s."""
         return time.monotonic() - max(error_monitor.out_of_memory_at_s, self._canceled_at_s) < _PRESSURE_S
 
     def _maintain_reserve(self, limit: int, age_s: float, *, may_spill: bool) -> None:
+        """Keep the reserve free by raising DuckDB's memory limit, and by spilling or canceling queries that use it."""
         now_s, reservations = time.monotonic(), self._reservations.values()
         is_long = any(long_at_s <= now_s for long_at_s, _ in reservations)
         failures = max((count for _, count in reservations), default=0)
@@ -302,6 +306,10 @@ class MemoryBudget:
                 self._warn(limit, "a commit, checkpoint or WAL replay needs more")
 
     def _restore(self, limit: int, age_s: float) -> bool:
+        """Lower DuckDB's limit to the user's, plus room for large indexes, canceling queries that prevent it.
+
+        Return False if this has to be repeated soon.
+        """
         base = _base(limit, usage := self._measure(age_s))
         wanted, self._index_room_bytes = None if base == limit else base, base - limit
         if wanted is not None:
@@ -323,10 +331,12 @@ class MemoryBudget:
         return True
 
     def _raise_to(self, size_bytes: int) -> None:
+        """Raise DuckDB's memory limit to this size, unless it has already been raised that far."""
         if size_bytes > (self._raised_bytes or 0):
             self._set(size_bytes)
 
     def _set(self, raised_bytes: int | None) -> None:
+        """Set DuckDB's memory limit to this many bytes, or for None back to the user's setting."""
         self._rows(_set_sql(self.setting if raised_bytes is None else f"{raised_bytes} bytes"))
         self._raised_bytes = raised_bytes
 
@@ -340,6 +350,7 @@ class MemoryBudget:
         return True
 
     def _measure(self, age_s: float) -> Usage:
+        """Return DuckDB's memory usage, taking a new sample if the last one is at least `age_s` old."""
         now_s = time.monotonic()
         if now_s - self._samples[-1].at_s >= age_s and self._instance is not None:
             tags: dict[str, int] = dict(self._rows(_USAGE))
@@ -351,7 +362,7 @@ class MemoryBudget:
         return self._samples[-1]
 
     def _relieve(self, limit: int, usage: Usage) -> bool:
-        """Cancel the largest statements, if queries take the memory. Returns whether some is about to be released."""
+        """Cancel the largest statements, if queries take the memory. Return whether some is about to be released."""
         statements = [one for one in self._statements() if one.is_executing]
         if usage.query_bytes <= limit // 2 or not statements:
             return False
@@ -369,11 +380,13 @@ class MemoryBudget:
         return len(victims) < len(statements)
 
     def _warn(self, limit: int, reason: str) -> None:
+        """Log why `memory_limit` is being exceeded, at most once a minute."""
         if time.monotonic() - self._warned_at_s >= _WARN_PAUSE_S:
             self._warned_at_s = time.monotonic()
             log.warning("exceeding memory_limit (%s): %s", _shown(limit), reason)
 
     def _rows(self, sql: str, parameters: Sequence[str | None] = ()) -> list[Any]:
+        """Run SQL on the budget's own connection and return its rows, or none if no instance is attached."""
         if self._instance is None:
             return []
         connection = self._connection = self._connection or duck.cursor(self._instance)
@@ -402,6 +415,7 @@ def largest(statements: Sequence[Running], samples: Sequence[Usage], least_bytes
 
 
 def _canceled() -> QueryCanceledError:
+    """Return the out-of-memory error (53200) for a statement that was canceled to free memory for others."""
     return QueryCanceledError(
         "out of memory: the statement was canceled to keep room for others",
         sqlstate=OUT_OF_MEMORY,
@@ -415,6 +429,7 @@ def _base(limit: int, usage: Usage) -> int:
 
 
 def _set_sql(setting: str | None) -> str:
+    """Return the statement that sets DuckDB's global `memory_limit`, or resets it for None."""
     return (
         "RESET GLOBAL memory_limit"
         if setting is None
@@ -423,4 +438,5 @@ def _set_sql(setting: str | None) -> str:
 
 
 def _shown(size_bytes: int) -> str:
+    """Format a number of bytes in whole megabytes, such as `1,500 MB`."""
     return f"{size_bytes / 1e6:,.0f} MB"

@@ -145,11 +145,15 @@ def of_commit(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
 
 def captured_by(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
-    """Yield the CAPTURED directives of a commit. The arguments are as in `of_commit`."""
+    """Yield a commit's CAPTURED directives, which hold old and new rows for subscribers.
+
+    `earlier` and `last` are the bodies of its records for one shard, in order.
+    """
     return (one for one in _committed(filter(None, earlier), last) if one.sql == CAPTURED)
 
 
 def _committed(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
+    """Decode a commit's operations in order, skipping its earlier records if the last one has STORE PREPARED."""
     final = decode(last) if last else []
     if not any(one.sql == STORE_PREPARED for one in final):
         for body in earlier:
@@ -158,7 +162,10 @@ def _committed(earlier: Iterable[bytes], last: bytes) -> Iterator[Operation]:
 
 
 def expanded(connection: duck.Connection, operation: Operation) -> Iterator[Operation]:
-    """Yield the statements that an operation stands for. Earlier ones must be applied first. Raises errors.Error."""
+    """Yield the statements to run for an operation: the stored ones for RUN PREPARED, none for CAPTURED, or itself.
+
+    Earlier operations must be applied first. Raises errors.Error.
+    """
     if operation.sql == RUN_PREPARED:
         for _, body in StoredParts.of(operation).read(connection):
             yield from joined(decode(body))
@@ -186,6 +193,7 @@ def encode(operations: Sequence[Operation]) -> bytes:
 
 @lru_cache(256)
 def _settings_and_head(settings: Settings, head: int) -> bytes:
+    """Serialize an operation's settings and the length of its INSERT prefix, caching the bytes."""
     parts: list[bytes] = []
     write_value(parts, settings)
     write_value(parts, head)
@@ -193,7 +201,7 @@ def _settings_and_head(settings: Settings, head: int) -> bytes:
 
 
 def decode(data: bytes) -> list[Operation]:
-    """Deserialize the output of `encode`. Raises LogDamagedError, also for a later format version."""
+    """Deserialize a WAL record's body into operations. Raises LogDamagedError, also for a later format version."""
     try:
         version, count = _HEAD.unpack_from(data)
         if version not in (VERSION, VERSION_WITH_DIRECTIVES):
@@ -215,6 +223,7 @@ def decode(data: bytes) -> list[Operation]:
 
 
 def _decode_one(data: bytes, at: int) -> tuple[Operation, int]:
+    """Decode the operation at offset `at`, and return it with the offset after it."""
     sql, at = read_value(data, at)
     parameters, at = read_value(data, at)
     settings, at = read_value(data, at)
@@ -241,6 +250,7 @@ def joined(operations: Iterable[Operation]) -> Iterator[Operation]:
 
 
 def _merged(operations: Iterator[Operation]) -> Iterator[Operation]:
+    """Reduce logged writes by primary key to their net effect, and yield it as a few batch statements per table."""
     while some := list(islice(operations, _MOST_MERGED)):
         tables: dict[str, RowWrites] = {}
         for operation in some:
@@ -249,6 +259,7 @@ def _merged(operations: Iterator[Operation]) -> Iterator[Operation]:
 
 
 def _joined_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
+    """Merge consecutive INSERTs with the same prefix and settings into multi-row ones. Pass on all others."""
     for head, group in groupby(operations, key=lambda one: (one.sql[: one.head], one.settings)):
         if not head[0]:
             yield from group  # One at a time: the parts of a load may not fit into memory together.
@@ -259,6 +270,7 @@ def _joined_inserts(operations: Iterable[Operation]) -> Iterator[Operation]:
 
 
 def _join(members: Sequence[Operation]) -> Operation:
+    """Return one INSERT with the rows and parameters of several that share a prefix."""
     first = members[0]
     rows = ", ".join([one.sql[one.head :] for one in members])
     values = [value for one in members for value in one.parameters or ()]

@@ -69,6 +69,7 @@ class Preview:
         return f"<table><thead><tr>{head}</tr></thead><tbody>{body}</tbody></table><small>{count}</small>"
 
     def _html_rows(self, count: int, offset: int) -> str:
+        """Render `count` rows, starting at `offset`, as HTML table rows."""
         texts = ", ".join(f"CAST({value} AS VARCHAR)" for value in self._values())
         rows = duck.guarded(lambda: self._rows.limit(count, offset).project(texts).fetchall())
         return "".join(f"<tr>{''.join(map(_cell, self._columns, row))}</tr>" for row in rows)
@@ -78,19 +79,23 @@ class Preview:
         return [f'CAST("{number}" AS {column.type})' for number, column in enumerate(self._columns)]
 
     def _typed(self) -> duck.Relation:
+        """Return the preview's rows as a relation with their original column names and types."""
         names = (quote_identifier(column.name) for column in self._columns)
         return self._rows.project(", ".join(map("{} AS {}".format, self._values(), names)))
 
 
 def _cell(column: Column, text: str | None) -> str:
+    """Return an HTML table cell with a value's escaped and truncated text, or a dimmed NULL."""
     shown = '<span style="opacity: 0.5">NULL</span>' if text is None else escape(_short(text))
     return f'<td style="{_aligned(column)}">{shown}</td>'
 
 
 def _short(text: str) -> str:
+    """Truncate a text to 200 characters, adding an ellipsis if it was longer."""
     return text if len(text) <= _CELL_CHARACTERS else text[:_CELL_CHARACTERS] + "…"
 
 
 def _aligned(column: Column) -> str:
+    """Return the CSS that aligns a numeric column to the right, and any other to the left."""
     is_decimal = column.type.startswith("DECIMAL(") and column.type.endswith(")")
     return f"text-align: {'right' if is_decimal or column.type.endswith(_NUMBERS) else 'left'}"

@@ -55,6 +55,7 @@ class Printer:
 
     @cached_property
     def _connection(self) -> duck.Connection:
+        """Return this printer's own connection to the shared formatting instance, opened on first use."""
         return _instance().cursor()
 
     def printed(self, rows: pa.RecordBatch, only: Sequence[int] | None = None) -> list[pa.Array]:

@@ -61,7 +61,7 @@ class ReturnedArrow:
         self.table = table
 
     def rows(self, has_mark: bool) -> list[Row]:
-        """Return the triples in order. The last column is read only with `has_mark`."""
+        """Return (this object, row index, position marker) for each row. The marker is None without `has_mark`."""
         marks: Iterable[Any] = self.table.column(-1).to_pylist() if has_mark else repeat(None)
         return [(self, at, mark) for at, mark in zip(range(self.table.num_rows), marks, strict=False)]
 
@@ -96,4 +96,5 @@ def run_returning(
 
 
 def _columns(source: duck.Connection | duck.Relation) -> tuple[Column, ...]:
+    """Return the column names and types of a relation, or of a connection's pending result."""
     return tuple(Column(str(item[0]), str(item[1])) for item in source.description or ())

@@ -56,6 +56,7 @@ class RowFiles:
                 raise file_error(error, "could not read buffered rows") from None
 
     def _open(self, name: str) -> pa.NativeFile:
+        """Open a spooled row file for reading. Raises OperationalError (55000 for an invalid or unknown name)."""
         if not _NAME.fullmatch(name):
             raise closed()
         try:
@@ -79,6 +80,7 @@ class _Writer:
             raise file_error(error, "could not buffer rows") from None
 
     def write(self, batch: pa.RecordBatch) -> None:
+        """Append a batch to the file's Arrow stream. Raises OperationalError if the write fails."""
         try:
             self._stream.write_batch(batch)
         except OSError as error:

@@ -69,6 +69,7 @@ class RowWrites:
             self._updated[key] = {**self._updated.get(key, {}), **values}
 
     def delete(self, key: Key) -> None:
+        """Record a delete, discarding the row's pending update. If the row was inserted here, both cancel out."""
         self._updated.pop(key, None)
         if self._inserted.pop(key, None) is None:
             self._deleted.append(key)
@@ -114,6 +115,7 @@ class RowWrites:
         return {**{key: {} for key in self._deleted}, **self._updated}
 
     def _inserts(self) -> Iterator[tuple[tuple[Field, ...], list[Sequence[Any]]]]:
+        """Yield (columns, rows) for each run of inserted rows that have the same columns."""
         for fields, rows in groupby(self._inserted.values(), key=tuple):
             yield fields, [tuple(row.values()) for row in rows]
 
@@ -129,7 +131,7 @@ def rows_query(fields: Sequence[Field], rows: Sequence[Sequence[Any]]) -> tuple[
 
 
 def is_logged(sql: str) -> bool:
-    """Return whether a WAL statement came from `RowWrites.logged`."""
+    """Return whether a WAL statement has the `/*row n*/` marker of a mergeable row write."""
     return _HEAD.match(sql) is not None
 
 
@@ -140,7 +142,7 @@ def unmarked(sql: str) -> str:
 
 
 def add_logged(tables: dict[str, RowWrites], sql: str, parameters: Sequence[Any]) -> None:
-    """Add a statement that `is_logged` to the writes of its table."""
+    """Parse a WAL statement with the `/*row n*/` marker, and add its effect to its table's net writes."""
     verb, table, key, fields = _parsed(sql)
     writes, width = tables.get(table) or tables.setdefault(table, RowWrites(key)), len(fields)
     if verb == "DELETE FROM":
@@ -182,7 +184,7 @@ def _by_key(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> st
 
 
 def _by_keys(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> str:
-    """Return the multi-row form of `_by_key`, which takes a list for each parameter."""
+    """Return an UPDATE of `fields` in many rows by key, or a DELETE without fields. Each parameter is a list."""
     assigned = ", ".join(f"{name} = {_SOURCE}.{name}" for name, _ in fields)
     matched = " AND ".join(f"target.{name} = {_SOURCE}.{name}" for name, _ in key)
     change = (
@@ -192,14 +194,17 @@ def _by_keys(table: str, key: tuple[Field, ...], fields: tuple[Field, ...]) -> s
 
 
 def _names(fields: Sequence[Field]) -> str:
+    """Return the fields' quoted column names, separated by commas."""
     return ", ".join(name for name, _ in fields)
 
 
 def _unnested(fields: Sequence[Field]) -> str:
+    """Return a SELECT that turns one typed list parameter per field into rows."""
     return "SELECT " + ", ".join(f"unnest(?::{kind}[]) AS {name}" for name, kind in fields)
 
 
 def _columns(rows: Sequence[Sequence[Any]]) -> list[Any]:
+    """Transpose rows into one list parameter per column, with decimals as strings."""
     return [_bindable(column) for column in zip(*rows, strict=True)]
 
 

@@ -106,7 +106,7 @@ def chunked(batches: Iterable[pa.RecordBatch], *, whole: bool = False) -> Iterat
 
 
 def arrow_rows(batches: Sequence[pa.RecordBatch], *, compresses: bool = True) -> Rows:
-    """Serialize one or more batches of the same schema."""
+    """Serialize batches of one schema as an Arrow stream, LZ4-compressed from 4 KiB on if `compresses` is set."""
     compresses = compresses and sum(batch.nbytes for batch in batches) >= _COMPRESSED_FROM_BYTES
     return Rows("arrow", b"".join(stream_pieces(batches, compresses=compresses)))
 
@@ -154,7 +154,7 @@ def compact(batch: pa.RecordBatch) -> pa.RecordBatch:
 
 
 def without_views(batch: pa.RecordBatch) -> pa.RecordBatch:
-    """Convert view columns as `compact` does, but preserve types that exist only in field metadata."""
+    """Convert string and binary view columns to plain ones, preserving types that exist only in field metadata."""
     import pyarrow as pa
 
     if not any(kind in (pa.string_view(), pa.binary_view()) for kind in batch.schema.types):
@@ -170,7 +170,7 @@ def packed(batch: pa.RecordBatch) -> bytes:
 
 
 def unpacked(stream: Piece) -> Iterator[pa.RecordBatch]:
-    """Yield the batches of a stream from `packed`."""
+    """Yield the record batches of a serialized Arrow IPC stream."""
     import pyarrow as pa
 
     with pa.ipc.open_stream(pa.py_buffer(stream)) as reader:
@@ -310,6 +310,7 @@ def bound(connection: duck.Connection, rows: Rows) -> Iterator[None]:
 
 @contextmanager
 def _attached(connection: duck.Connection, path: Path, option: str) -> Iterator[str]:
+    """Attach a DuckDB file under a unique name for the duration of the block, and yield that name quoted."""
     name = quote_identifier(f"duckraft {uuid4().hex}")
     duck.execute(connection, f"ATTACH {quote_string(str(path))} AS {name} ({option})")
     try:

@@ -41,6 +41,7 @@ class Scratch:
 
     @classmethod
     def _in_system(cls) -> Scratch:
+        """Create and lock a spill directory in the system's temporary directory, after removing stale ones."""
         import tempfile
 
         _sweep(Path(tempfile.gettempdir()))
@@ -60,6 +61,7 @@ class Scratch:
         self._unlock()
 
     def _unlock(self) -> None:
+        """Close this process's lock on the spill directory, if it has one, without removing the directory."""
         if self._lock is not None:
             os.close(self._lock)
             self._lock = None

@@ -44,7 +44,7 @@ Settings = tuple[tuple[str, str], ...]
 
 
 def apply_baseline(connection: duck.Connection) -> None:
-    """Give a connection the values of `BASELINE`. Raises errors.Error."""
+    """Set a connection's result-affecting settings to the fixed values that replay assumes. Raises errors.Error."""
     _set(connection, BASELINE.items())
 
 
@@ -113,5 +113,6 @@ def restore_deviations(connection: duck.Connection, before: Settings) -> None:
 
 
 def _set(connection: duck.Connection, settings: Iterable[tuple[str, str]]) -> None:
+    """Apply (name, value) pairs to a connection with SET SESSION, in a single call."""
     if text := ";".join(f"SET SESSION {name} = {quote_string(value)}" for name, value in settings):
         duck.execute(connection, text)

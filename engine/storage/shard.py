@@ -127,6 +127,7 @@ def discard(connection: duck.Connection, number: int, path: Path | None) -> None
 
 
 def _remove(path: Path) -> None:
+    """Delete a file if it exists, ignoring all errors."""
     with suppress(OSError):
         path.unlink(missing_ok=True)
 
@@ -148,7 +149,10 @@ def attach(connection: duck.Connection, number: int, path: Path, database_id: st
 
 
 def position_of_file(connection: duck.Connection, number: int, path: Path, database_id: str) -> int:
-    """Return `last_applied` of a shard that is not attached. Raises the same errors as `attach`."""
+    """Attach a shard file briefly, and return the sequence of the last WAL entry that it contains, or 0.
+
+    Raises the same errors as `attach`.
+    """
     attach(connection, number, path, database_id)
     try:
         return last_applied(connection, number)
@@ -186,6 +190,7 @@ def _wal_of(path: Path) -> Path:
 
 
 def _attach(connection: duck.Connection, number: int, path: Path, database_id: str, options: str) -> None:
+    """Attach a shard file with these options, and verify its database ID and shard number. Raises errors.Error."""
     if not path.exists():
         raise MissingShardFileError(
             f'shard file "{path}" is missing',

@@ -41,6 +41,7 @@ def write_value(parts: Parts, value: Any) -> None:
 
 
 def _write_int(parts: Parts, value: int) -> None:
+    """Append an integer as a tag and 4 bytes, 8 bytes or a length-prefixed form, whichever first fits."""
     if -_INT_LIMIT <= value < _INT_LIMIT:
         parts.append(_INT.pack(b"i", value))
     elif -_LONG_LIMIT <= value < _LONG_LIMIT:
@@ -51,6 +52,7 @@ def _write_int(parts: Parts, value: int) -> None:
 
 
 def _write_str(parts: Parts, value: str) -> None:
+    """Append a string as a tag, a length and UTF-8. Raises ProgrammingError for an unpaired surrogate."""
     try:
         data = value.encode()
     except UnicodeEncodeError as error:  # The string has an unpaired surrogate.
@@ -59,16 +61,19 @@ def _write_str(parts: Parts, value: str) -> None:
 
 
 def _write_bytes(parts: Parts, value: bytes | bytearray | memoryview) -> None:
+    """Append a bytes-like value as a tag, a length and its content."""
     data = bytes(value)
     parts += (_LENGTH.pack(b"b", len(data)), data)
 
 
 def _write_decimal(parts: Parts, value: Decimal) -> None:
+    """Append a Decimal as a tag, a length and its text."""
     data = str(value).encode()
     parts += (_LENGTH.pack(b"D", len(data)), data)
 
 
 def _write_time(parts: Parts, value: time) -> None:
+    """Append a time of day as a tag and its fields, followed by its UTC offset if it has one."""
     offset = value.utcoffset()
     kind = b"t" if offset is None else b"z"
     parts.append(_TIME.pack(kind, value.hour, value.minute, value.second, value.microsecond))
@@ -77,6 +82,7 @@ def _write_time(parts: Parts, value: time) -> None:
 
 
 def _write_datetime(parts: Parts, value: datetime) -> None:
+    """Append a datetime as a tag and its fields, followed by its UTC offset if it has one."""
     offset = value.utcoffset()
     clock = value.hour, value.minute, value.second, value.microsecond
     kind = b"p" if offset is None else b"Z"
@@ -86,10 +92,12 @@ def _write_datetime(parts: Parts, value: datetime) -> None:
 
 
 def _offset(offset: timedelta) -> bytes:
+    """Encode a UTC offset as two 32-bit integers: seconds and microseconds."""
     return _OFFSET.pack(offset.days * 86_400 + offset.seconds, offset.microseconds)
 
 
 def _write_items(kind: bytes) -> Callable[[Parts, Any], None]:
+    """Return an encoder for a list or tuple, which writes the tag `kind`, the count and each element."""
     def write(parts: Parts, values: Any) -> None:
         parts.append(_LENGTH.pack(kind, len(values)))
         for value in values:
@@ -99,6 +107,7 @@ def _write_items(kind: bytes) -> Callable[[Parts, Any], None]:
 
 
 def _write_mapping(parts: Parts, values: Mapping[Any, Any]) -> None:
+    """Append a mapping as a tag, its size, and each key followed by its value."""
     parts.append(_LENGTH.pack(b"m", len(values)))
     for name, value in values.items():
         write_value(parts, name)
@@ -106,6 +115,7 @@ def _write_mapping(parts: Parts, values: Mapping[Any, Any]) -> None:
 
 
 def _write_typed(parts: Parts, value: duck.Value) -> None:
+    """Append an explicitly typed DuckDB `Value` as a tag, its type name and the value that it wraps."""
     parts.append(b"V")
     _write_str(parts, str(value.type))
     write_value(parts, value.object)
@@ -168,12 +178,14 @@ def read_value(data: bytes, at: int) -> tuple[Any, int]:
 
 
 def _read_wide(data: bytes, at: int) -> tuple[int, int]:
+    """Decode a length-prefixed integer of more than 64 bits, and return it with the next offset."""
     start = at + _WIDE.size
     end = start + data[at + 1]
     return int.from_bytes(data[start:end], "little", signed=True), end
 
 
 def _content(data: bytes, at: int) -> tuple[bytes, int]:
+    """Return a length-prefixed value's bytes and the next offset. Raises LogDamagedError if it is truncated."""
     start = at + _LENGTH.size
     end = start + _LENGTH.unpack_from(data, at)[1]
     if end > len(data):
@@ -182,21 +194,25 @@ def _content(data: bytes, at: int) -> tuple[bytes, int]:
 
 
 def _read_str(data: bytes, at: int) -> tuple[str, int]:
+    """Decode a length-prefixed UTF-8 string, and return it with the next offset."""
     content, end = _content(data, at)
     return content.decode(), end
 
 
 def _read_decimal(data: bytes, at: int) -> tuple[Decimal, int]:
+    """Decode a Decimal from its length-prefixed text, and return it with the next offset."""
     content, end = _content(data, at)
     return Decimal(content.decode()), end
 
 
 def _read_zone(data: bytes, at: int) -> tuple[tzinfo, int]:
+    """Decode a UTC offset as a fixed time zone, and return it with the position after it."""
     seconds, microseconds = _OFFSET.unpack_from(data, at)
     return timezone(timedelta(seconds=seconds, microseconds=microseconds)), at + _OFFSET.size
 
 
 def _read_time(data: bytes, at: int) -> tuple[time, int]:
+    """Decode a time of day and its optional time zone, and return it with the next offset."""
     kind, hour, minute, second, microsecond = _TIME.unpack_from(data, at)
     end, zone = at + _TIME.size, None
     if kind == b"z":
@@ -205,6 +221,7 @@ def _read_time(data: bytes, at: int) -> tuple[time, int]:
 
 
 def _read_datetime(data: bytes, at: int) -> tuple[datetime, int]:
+    """Decode a datetime and its optional time zone, and return it with the next offset."""
     kind, year, month, day, hour, minute, second, microsecond = _DATETIME.unpack_from(data, at)
     end, zone = at + _DATETIME.size, None
     if kind == b"Z":
@@ -213,6 +230,7 @@ def _read_datetime(data: bytes, at: int) -> tuple[datetime, int]:
 
 
 def _read_list(data: bytes, at: int) -> tuple[list[Any], int]:
+    """Decode a count and that many values, and return them as a list with the next offset."""
     count = _LENGTH.unpack_from(data, at)[1]
     at += _LENGTH.size
     values = []
@@ -223,11 +241,13 @@ def _read_list(data: bytes, at: int) -> tuple[list[Any], int]:
 
 
 def _read_tuple(data: bytes, at: int) -> tuple[tuple[Any, ...], int]:
+    """Decode a count and that many values, and return them as a tuple with the next offset."""
     values, end = _read_list(data, at)
     return tuple(values), end
 
 
 def _read_mapping(data: bytes, at: int) -> tuple[dict[Any, Any], int]:
+    """Decode a count and that many key-value pairs, and return them as a dict with the next offset."""
     count = _LENGTH.unpack_from(data, at)[1]
     at += _LENGTH.size
     values = {}
@@ -238,6 +258,7 @@ def _read_mapping(data: bytes, at: int) -> tuple[dict[Any, Any], int]:
 
 
 def _read_typed(data: bytes, at: int) -> tuple[duck.Value, int]:
+    """Decode a type name and a value, and return them as a DuckDB `Value` with the next offset."""
     kind, at = _read_str(data, at + 1)
     value, end = read_value(data, at)
     return duck.typed_value(value, kind), end

@@ -102,7 +102,7 @@ def is_closed(query: exp.Expr, binder: Binder) -> bool:
 
 
 def takes_common_tables(root: exp.Expr) -> bool:
-    """Return whether `add_common_tables` may be called for a statement."""
+    """Return whether CTEs can be added: the statement is a SELECT or set operation without WITH RECURSIVE."""
     with_clause = root.args.get("with_")
     is_recursive = with_clause is not None and with_clause.args.get("recursive")
     return isinstance(root, (exp.Select, exp.SetOperation)) and not is_recursive

@@ -57,6 +57,7 @@ def reduce_largest(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _reduction(analysis: Analysis, select: exp.Select, join: Join, binder: Binder) -> _Reduction | None:
+    """Choose a small filtered table whose keys can reduce the join's largest table. Return None if none pays off."""
     own = {
         ref: [condition for condition, refs in join.conditions if refs == {ref}]
         for ref in join.refs
@@ -90,6 +91,7 @@ def _has_unknown_selectivity(conditions: list[exp.Expr]) -> bool:
 
 
 def _add(select: exp.Select, reduction: _Reduction) -> None:
+    """Add the reduction's condition `large_key IN (SELECT key …)` to the WHERE clause, in place."""
     keys = exp.Select(
         expressions=[reduction.key.copy()],
         from_=exp.From(this=reduction.ref.node.copy()),

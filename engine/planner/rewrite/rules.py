@@ -77,6 +77,7 @@ _RULES = (
 
 
 def _rules(statistics: Statistics | None, *, moves: bool) -> tuple[_Rule, ...]:
+    """Return the rewrite rules to try, in order, with extra ones if moving rows has a cost or statistics exist."""
     if moves:
         return (*_MOVING_RULES, *_RULES)
     if statistics is None:

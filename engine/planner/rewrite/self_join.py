@@ -75,6 +75,7 @@ def _compared(join: Join, binder: Binder) -> tuple[str, str] | None:
 
 
 def _is_column(analysis: Analysis, select: exp.Select, node: exp.Expr, name: str) -> bool:
+    """Return whether `node` is certainly the column `name` of one of the SELECT's own tables."""
     return (
         isinstance(node, exp.Column)
         and node.name.lower() == name

@@ -73,12 +73,14 @@ def _can_take_joins(select: exp.Select) -> bool:
 
 
 def _is_comma(join: exp.Join) -> bool:
+    """Return whether a join has no kind or condition, as in `FROM a, b`."""
     return not set_args(join) - {"this"}
 
 
 def _candidate(
     analysis: Analysis, select: exp.Select, condition: exp.Expr, binder: Binder
 ) -> _Candidate | None:
+    """Return the parts of a [NOT] EXISTS condition that can become a semi or anti join, or None if it cannot."""
     is_negated = isinstance(condition, exp.Not)
     exists = condition.this.unnest() if is_negated else condition
     if not isinstance(exists, exp.Exists) or not isinstance(exists.this, exp.Select):

@@ -179,10 +179,12 @@ def _sampled_groups(facts: TableRef, columns: Sequence[exp.Column], binder: Bind
 
 
 def _grouped(columns: Sequence[exp.Column]) -> exp.Expr:
+    """Return `hash(columns) AS grouped`, whose distinct count estimates the number of groups."""
     return exp.alias_(
         exp.Anonymous(this="system.main.hash", expressions=[column.copy() for column in columns]), "grouped"
     )
 
 
 def _text(ref: TableRef, expressions: Sequence[exp.Expr], conditions: Sequence[exp.Expr]) -> str:
+    """Return the SQL that selects `expressions` from one table, filtered by `conditions`."""
     return select_of([ref], expressions, conditions).sql(dialect=DIALECT)

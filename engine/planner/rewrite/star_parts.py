@@ -88,6 +88,7 @@ def _keys(star: Star, uses: Uses, late: Sequence[Dimension]) -> Keys | None:
 
 
 def _pays(star: Star, keys: Keys, late: Sequence[Dimension], binder: Binder, statistics: Statistics) -> bool:
+    """Return whether the join is estimated to have enough rows, in all and per group, to be worth pre-aggregating."""
     # The selectivity of fact filters is a guess. If far fewer rows pass, a large dimension gives one group per row.
     if star.filters and any(not dimension.ref.table.is_reference for dimension in late):
         return False
@@ -162,9 +163,11 @@ class _Parts:
         return exp.Subquery(this=select, alias=exp.TableAlias(this=exp.to_identifier(self._alias)))
 
     def _column(self, number: int) -> exp.Column:
+        """Return a reference to the derived table's column at a zero-based position."""
         return exp.column(f"{self._alias}_{number + 1}", table=self._alias)
 
     def _merged(self, aggregate: Aggregate, step: TwoPhaseAggregate) -> exp.Expr:
+        """Add an aggregate's partial aggregates to the derived table, and return the expression that merges them."""
         given: list[exp.Expr] = []
         for part in step.parts:
             self._parts.append(part)

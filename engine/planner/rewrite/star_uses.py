@@ -106,12 +106,14 @@ def _leaves(node: exp.Expr, binder: Binder) -> Iterator[exp.Expr]:
 
 
 def _is_of_window(call: exp.Expr) -> bool:
+    """Return whether an aggregate call has an OVER clause, and so is a window function."""
     while call.arg_key == "this" and isinstance(call.parent, (exp.Filter, exp.IgnoreNulls)):
         call = call.parent
     return call.arg_key == "this" and isinstance(call.parent, exp.Window)
 
 
 def _result_name(item: exp.Expr) -> str:
+    """Return the lowercase alias or column name of a select-list item, or "" if it has neither."""
     return item.alias_or_name.lower() if isinstance(item, (exp.Alias, exp.Column)) else ""
 
 
@@ -151,6 +153,10 @@ def _is_set(select: exp.Select) -> bool:
 
 
 def _aggregate(analysis: Analysis, select: exp.Select, star: Star, node: exp.Expr) -> Aggregate | None:
+    """Split a SUM, COUNT, MIN, MAX or AVG into its plain call and its FILTER or CASE condition on one dimension.
+
+    Return None if the node cannot safely be computed before the dimensions are joined.
+    """
     call = plain_call(node)
     if not isinstance(call, _MERGEABLE) or set_args(call) - {"this", "big_int"} or node.find(exp.IgnoreNulls):
         return None

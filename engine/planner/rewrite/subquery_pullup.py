@@ -103,6 +103,7 @@ def _orders_by_results(order: exp.Expr, names: list[str]) -> bool:
 
 
 def _inline_columns(part: exp.Expr, given: dict[str, exp.Expr]) -> None:
+    """Replace each column in `part` by the subquery expression that defines it, in place."""
     for column in list(part.find_all(exp.Column)):
         value = given[column.name.lower()].copy()
         column.replace(value if isinstance(value, _SIMPLE) else exp.Paren(this=value))

@@ -57,6 +57,7 @@ def fuse_totals(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _totals(analysis: Analysis, select: exp.Select, binder: Binder) -> _Totals | None:
+    """Return the tables and conditions of an uncorrelated subquery of ungrouped aggregates, or None if not fusable."""
     if not isinstance(select.parent, exp.Subquery) or set_args(select) - _UNDERSTOOD:
         return None
     refs = tables_of(analysis, select)
@@ -106,10 +107,12 @@ def _passes(same_tables: list[_Totals]) -> list[list[_Totals]]:
 
 
 def _common(together: list[_Totals]) -> set[str]:
+    """Return the SQL texts of the conditions that all the subqueries share."""
     return set.intersection(*(set(totals.conditions) for totals in together))
 
 
 def _takes_filter(call: exp.Expr) -> bool:
+    """Return whether a call can be given a FILTER: it is a plain COUNT, SUM, MIN, MAX or AVG of a column or `*`."""
     is_plain = isinstance(call, _FILTERED) and not set_args(call) - {"this", "big_int"}
     return is_plain and isinstance(call.this, (exp.Column, exp.Star))
 

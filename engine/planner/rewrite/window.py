@@ -62,6 +62,7 @@ def correlated_as_windows(analysis: Analysis, binder: Binder) -> bool:
 
 
 def _is_eligible_outer_query(select: exp.Select) -> bool:
+    """Return whether a SELECT is used as a relation, with only inner joins, ordinary clauses and no DISTINCT ON."""
     if (
         not is_relation(select)
         or set_args(select) - SELECT_PARTS
@@ -73,6 +74,7 @@ def _is_eligible_outer_query(select: exp.Select) -> bool:
 
 
 def _candidate(analysis: Analysis, select: exp.Select, binder: Binder) -> _Candidate | None:
+    """Return the SELECT's comparison with a correlated aggregate if a window can replace it profitably, or None."""
     tables = tables_of(analysis, select)
     conditions = conditions_of(select)
     compared = [condition for condition in conditions if condition.find(exp.Query) is not None]

@@ -76,6 +76,7 @@ class AlterTable(Statement):
         return Result((), "ALTER TABLE")
 
     def _run(self, action: _Action) -> None:
+        """Execute one ALTER TABLE action, with the sequence, backfill, length check and constraints that it needs."""
         column = quote_identifier(action.column)
         default = sequence = ""
         if action.of_identity is not None:
@@ -124,7 +125,10 @@ class AlterTable(Statement):
             self._state.run(f"ALTER TABLE {self._table} FORCE ROW LEVEL SECURITY")
 
     def _fit_lengths(self, bound: Bound) -> None:
-        """Cuts off excess blanks, or raises DataError for longer strings. The ALTER has locked out other writers."""
+        """Truncate excess blanks in a column's existing rows, or raise DataError for strings that are too long.
+
+        The ALTER has locked out other writers.
+        """
         column = quote_identifier(bound.column)
         is_long = f"{column} IS DISTINCT FROM {bound.cut(column)}"
         if self._state.run(f"SELECT 1 FROM {self._table} WHERE {is_long} LIMIT 1").fetchall():
@@ -206,7 +210,7 @@ def _action(text: str, start: int) -> _Action:
 
 
 def _added(text: str, reader: Reader, start: int, column: str, edits: list[Edit]) -> _Action:
-    """Parse an ADD COLUMN action."""
+    """Parse an ADD COLUMN, separating its SERIAL or IDENTITY and the constraints that must follow the backfill."""
     lexemes = reader.lexemes
     after = next(at for at in range(start + 1, reader.end) if lexemes[at].identifier == column) + 1
     numbering = serial_at(lexemes, after)

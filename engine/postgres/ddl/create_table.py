@@ -78,6 +78,7 @@ class CreateTable(Statement):
             return result
 
     def _make(self, sequences: Mapping[_Part, str]) -> Result:
+        """Run the CREATE TABLE with rewritten types, and a `nextval` default for each column in `sequences`."""
         defaults = {
             part: f" DEFAULT nextval({quote_string(name)}) NOT NULL" for part, name in sequences.items()
         }

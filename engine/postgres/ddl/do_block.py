@@ -98,7 +98,7 @@ class DoBlock(Statement):
         self._handlers = handlers
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Execute the block."""
+        """Run the DO block's steps and exception handlers, atomically unless it changes roles or privileges."""
         refuse_parameters(parameters)
         texts = _texts(self._steps + tuple(step for _, steps in self._handlers for step in steps))
         # Statements on roles are not transactional.
@@ -112,6 +112,7 @@ class DoBlock(Statement):
         return Result((), "DO")
 
     def _run_with_handlers(self) -> None:
+        """Run the steps. On an error that an EXCEPTION clause matches, undo them if in a transaction, and run it."""
         has_savepoint = bool(self._handlers) and self._state.in_transaction
         if has_savepoint:
             self._state.session.execute(f"SAVEPOINT {_SAVEPOINT}")
@@ -128,6 +129,7 @@ class DoBlock(Statement):
             self._state.session.execute(f"RELEASE {_SAVEPOINT}")
 
     def _take(self, steps: tuple[_Step, ...]) -> None:
+        """Execute steps in order, evaluating each IF and discarding the results of statements."""
         for step in steps:
             if isinstance(step, str):
                 own = self._find(step)
@@ -170,6 +172,7 @@ def find_do(state: PostgresClient, sql: str, find: Callable[[str], Statement | N
 
 
 def _take_language(words: Words) -> None:
+    """Skip an optional LANGUAGE clause. Raises NotSupportedError unless it names plpgsql."""
     if words.take("LANGUAGE") and (language := words.name().lower()) != "plpgsql":
         raise NotSupportedError(f'language "{language}" is not supported in a DO block', hint=_HINT)
 

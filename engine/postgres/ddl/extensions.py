@@ -14,7 +14,10 @@ _USAGE = (
 
 
 def find_extension(state: PostgresClient, sql: str) -> Statement | None:
-    """Parse a CREATE or DROP EXTENSION, or return None. Raises errors.Error for an unavailable extension."""
+    """Return a statement that only sends a notice for CREATE or DROP EXTENSION, or None for other SQL.
+
+    Raises errors.Error for an extension that is not built in, except in DROP … IF EXISTS.
+    """
     words = Words(sql, _USAGE)
     verb = words.take_one("CREATE", "DROP")
     if not words.take("EXTENSION"):

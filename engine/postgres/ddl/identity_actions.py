@@ -32,7 +32,7 @@ class IdentityAction:
     options: str = ""
 
     def run(self, state: PostgresClient, name: tuple[str, ...], column: str) -> None:
-        """Apply the action to a column of the table `name`. Raises errors.Error."""
+        """Drop a column's identity, or change its GENERATED mode or sequence options. Raises errors.Error."""
         table, sequence = table_named(state.session.context, name), own_sequence(state, name, column)
         if table is None or sequence is None or not sequence.identity:
             # This query raises the proper error if the table or column does not exist.

@@ -58,7 +58,7 @@ class CreateIndex(Statement):
         self._index = index
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Build the index, or warn."""
+        """Create the index, naming it if necessary. If DuckDB cannot build it, only warn the client."""
         refuse_parameters(parameters)
         index = self._index
         if index.skipped:
@@ -82,6 +82,7 @@ class CreateIndex(Statement):
             return self._state.run(composed.sql)
 
     def _free_name(self) -> str:
+        """Return PostgreSQL's default name for the index, with a number appended if that name is taken."""
         taken = {
             name for (name,) in self._state.run("SELECT lower(index_name) FROM duckdb_indexes()").fetchall()
         }
@@ -149,17 +150,20 @@ def find_create_index(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def _why_skipped(reader: Reader, method: str, opening: int, closing: int) -> str:
+    """Return why DuckDB cannot build an index (its access method or a JSON key), or "" if it can."""
     if method in _MISSING_METHODS:
         return f"access method {method.lower()} is not supported"
     return "JSON expressions cannot be indexed" if _has_json(reader, opening, closing) else ""
 
 
 def _has_json(reader: Reader, first: int, last: int) -> bool:
+    """Return whether a span of lexemes contains a JSON operator or a call of a JSON function."""
     texts = (reader.lexemes[at].text + "(" * (reader.symbol(at + 1) == "(") for at in range(first, last))
     return any(map(_OF_JSON.fullmatch, texts))
 
 
 def _operator_class(reader: Reader, first: int, last: int) -> tuple[int, int] | None:
+    """Return the lexeme span of an index key's operator class, such as `text_pattern_ops`, or None."""
     at = next(
         (at for at in range(first + 1, last) if reader.word(at).endswith("_OPS") and reader.depths[at] == 1),
         None,
@@ -168,6 +172,7 @@ def _operator_class(reader: Reader, first: int, last: int) -> tuple[int, int] | 
 
 
 def _order(reader: Reader, first: int, last: int) -> list[str]:
+    """Return the words that follow an index key's column or expression, such as DESC NULLS LAST."""
     return [reader.word(at) for at in range(first + 1, last) if reader.depths[at] == 1]
 
 
@@ -185,7 +190,7 @@ class RenameIndex(Statement):
         self._if_exists = if_exists
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Rename the index."""
+        """Rebuild the index under its new name. Raises NotSupportedError if it belongs to a constraint."""
         refuse_parameters(parameters)
         found = self._described(self._name)
         if found is None:
@@ -220,6 +225,7 @@ class RenameIndex(Statement):
             raise ProgrammingError(f'relation "{self._name[-1]}" does not exist', sqlstate="42P01")
 
     def _rebuild(self, definition: str, comment: str | None) -> None:
+        """Create the index under its new name, drop the old one and restore its comment, in one transaction."""
         reader = Reader(definition)
         old = reader.lexemes[(reader.find(0, "ON") or 1) - 1]
         sql = definition[: old.start] + quote_identifier(self._new_name) + definition[old.end :]
@@ -234,6 +240,7 @@ class RenameIndex(Statement):
 
 
 def _written(name: tuple[str, ...]) -> str:
+    """Return a qualified name as SQL, with each part quoted."""
     return ".".join(map(quote_identifier, name))
 
 

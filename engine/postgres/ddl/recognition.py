@@ -28,7 +28,7 @@ def find_ddl(state: PostgresClient, verb: str, sql: str) -> Statement | None:
 
 
 def _find_table(finder: _Finder, state: PostgresClient, sql: str) -> Statement | None:
-    """Ask the finder of CREATE TABLE or ALTER TABLE, after replacing the types that DuckDB lacks."""
+    """Return the emulation of a CREATE or ALTER TABLE, with the types that DuckDB lacks replaced, or None."""
     words = [lexeme.upper for lexeme in significant(sql)[:5]]
     if "TABLE" not in words or classify(sql).object_kind == "ROW SECURITY":
         return None

@@ -38,7 +38,7 @@ class DropSequence(Statement):
         self._cascades = cascades
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Drop the defaults, then the sequence."""
+        """Drop the sequence and, with CASCADE, the column defaults that use it, in one transaction."""
         refuse_parameters(parameters)
         self._state.session.catch_up()
         sequence = sequence_named(self._state.session.context, self._name)
@@ -83,7 +83,7 @@ class RenameSequence(Statement):
         self._new_name = new_name
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Rename the sequence."""
+        """Recreate the sequence under its new name, keeping its next value, its owner and the defaults that use it."""
         refuse_parameters(parameters)
         state = self._state
         sequence = sequence_named(state.session.context, self._name)

@@ -103,7 +103,10 @@ def make_sequence(
 
 
 def set_sequence_owner(state: PostgresClient, sequence: str, table: str, identity: str) -> None:
-    """Make a table the owner of a sequence. Both names must be quoted, and `identity` is as in `Numbering`."""
+    """Make a table the owner of a sequence. Both names must be quoted.
+
+    `identity` is `ALWAYS`, `BY DEFAULT`, or empty for a SERIAL.
+    """
     state.run(f"ALTER SEQUENCE {sequence} OWNED BY {table}{identity and ' GENERATED '}{identity}")
 
 

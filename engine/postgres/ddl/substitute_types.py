@@ -90,6 +90,7 @@ def find_type(state: PostgresClient, sql: str) -> Statement | None:
 
 
 def _base_type(state: PostgresClient, reader: Reader, start: int) -> str:
+    """Return the DuckDB type for a domain's base type at `start`, which is VARCHAR if DuckDB lacks it."""
     end = min(end_of_type(reader.lexemes, start), reader.end)
     brackets = "[]" * sum(reader.symbol(at) == "[" for at in range(start, end))
     if (known := type_at(reader.lexemes, start)) is not None:
@@ -112,6 +113,7 @@ def with_substitute_types(state: PostgresClient, sql: str) -> str:
 
 
 def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> Iterator[Edit]:
+    """Yield the edits that replace one column's unsupported type by text or a numeric, warning of what is lost."""
     known = type_at(reader.lexemes, start)
     if known is not None and known.name == "numeric" and known.modifiers[:1] > (DIGITS,):
         yield _narrowed(state, column, known)
@@ -138,7 +140,10 @@ def _edits(state: PostgresClient, reader: Reader, column: str, start: int) -> It
 
 
 def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
-    """Replaces a numeric with too many digits, such as Prisma's default, by one that rejects what it cannot store."""
+    """Return an edit that narrows a numeric of over 38 digits, such as Prisma's default, and warn the client.
+
+    The new type rejects the values that it cannot store.
+    """
     scale = (*known.modifiers, 0)[1]
     kind = f"numeric({DIGITS},{scale})" if scale <= DECIMALS else "numeric"
     kept = min(scale, DECIMALS)
@@ -151,6 +156,7 @@ def _narrowed(state: PostgresClient, column: str, known: WrittenType) -> Edit:
 
 
 def _is_missing(state: PostgresClient, name: str) -> bool:
+    """Return whether a PostgreSQL type must be stored as text, as no extension or user-defined type provides it."""
     is_of_extension = name.lower() == "inet" and state.session.context.gateway.has_foreign_functions
     return name.lower() in STORED_AS_TEXT and not is_of_extension and not _definition(state, name.lower())
 
@@ -162,4 +168,5 @@ def _definition(state: PostgresClient, name: str) -> str:
 
 
 def _warning(message: str, detail: str) -> Notice:
+    """Return a client notice with severity WARNING and SQLSTATE 01000."""
     return Notice(message, sqlstate="01000", severity="WARNING", detail=detail)

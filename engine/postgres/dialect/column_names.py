@@ -118,7 +118,7 @@ def select_items(lexemes: list[Lexeme], start: int) -> Iterator[tuple[int, int]]
 
 
 def _name(lexemes: list[Lexeme], first: int, last: int) -> str:
-    """Returns the name of an item that is a call or a cast and nothing more, and an empty string for any other."""
+    """Return PostgreSQL's column name for a select-list item such as a call or cast, or "" to keep DuckDB's."""
     if last - first == 1:
         return lexemes[first].text.lower() if lexemes[first].upper in _VALUES else ""
     if is_column(lexemes, first, last):
@@ -127,7 +127,7 @@ def _name(lexemes: list[Lexeme], first: int, last: int) -> str:
 
 
 def _names(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str]:
-    """Returns the name of the column or function in an expression, or else that of the type that it is cast to."""
+    """Return (name, "") for a column or call, ("", type) for a cast of anything else, and otherwise ("", "")."""
     if first >= last:
         return "", ""
     name, kind, end = _primary(lexemes, first, last)
@@ -168,7 +168,7 @@ def _primary(lexemes: list[Lexeme], first: int, last: int) -> tuple[str, str, in
 
 
 def _type(lexemes: list[Lexeme], start: int, last: int) -> tuple[str, int]:
-    """Returns the name that PostgreSQL's catalog has for the type at `start`, and the index after the type."""
+    """Return the name that PostgreSQL's catalog has for the type at `start`, and the index after the type."""
     start += 2 if start + 2 < last and lexemes[start + 1].text == "." else 0
     end = _end_of_type(lexemes, start + 1, last)
     words = " ".join(

@@ -102,6 +102,7 @@ def end_of_type(lexemes: list[Lexeme], start: int) -> int:
 
 
 def _end_of_case(lexemes: list[Lexeme], start: int) -> int:
+    """Return the index after the END that closes the CASE at `start`."""
     depth = 0
     for index in range(start, len(lexemes)):
         depth += (lexemes[index].upper == "CASE") - (lexemes[index].upper == "END")

@@ -75,11 +75,12 @@ def _translate_cached(sql: str) -> Translation | None:
 
 
 def _translate(sql: str) -> Translation | None:
+    """Rewrite the syntax whose meaning differs between PostgreSQL and DuckDB. Return None if there is none."""
     return translation_of(sql, differences.edits(sql))
 
 
 def translation_of(sql: str, edits: Iterable[Edit]) -> Translation | None:
-    """Apply the edits to a statement. Return None if there are none."""
+    """Return the edited statement with a map back to its original positions, or None if there are no edits."""
     texts: list[str] = []
     pieces: list[tuple[int, int, bool]] = []
     length = position = 0

@@ -53,6 +53,7 @@ def _types(parameters: Parameters) -> dict[str, str]:
 
 
 def _type(value: object) -> str | None:
+    """Return the DuckDB type name for a Python parameter value, or None if it is unknown."""
     if isinstance(value, list | tuple):
         element = next(filter(None, map(_type, value)), None)
         return element and f"{element}[]"

@@ -22,12 +22,15 @@ _OID = f"(SELECT oid FROM {S}.pg_database WHERE datname = {DATABASE})"
 
 
 def process(session: str) -> int:
-    """Return the PID of a session."""
+    """Return the PID for a session name, such as 12 for `s12`, or 0 if it has no number."""
     return int(session[1:]) if session[1:].isdigit() else 0
 
 
 def tables(gateway: Gateway, session: str, sql: str) -> dict[str, Columns]:
-    """Return the source tables for `CONTENTS`. The calling `session` is shown as running `sql`."""
+    """Return the current sessions, locks and prepared transactions as source tables for the catalog.
+
+    The calling `session` is shown as running `sql`.
+    """
     return {
         "source_sessions": columns(
             "pid:INTEGER user_oid:UINTEGER user_name:VARCHAR application:VARCHAR address:VARCHAR port:INTEGER"
@@ -45,6 +48,7 @@ def tables(gateway: Gateway, session: str, sql: str) -> dict[str, Columns]:
 
 
 def _session_rows(gateway: Gateway, session: str, sql: str) -> Iterator[Row]:
+    """Yield a row per session for `pg_stat_activity`, showing the calling `session` as running `sql`."""
     waiting = {line.session for line in gateway.transactions.locks.snapshot() if not line.granted}
     for member in gateway.sessions.members():
         asks = member.name == session
@@ -69,11 +73,13 @@ def _session_rows(gateway: Gateway, session: str, sql: str) -> Iterator[Row]:
 
 
 def _begun_at(member: Member) -> datetime | None:
+    """Return when a session's open transaction began, or None if it has none."""
     transaction = member.transaction
     return None if transaction is None else _time(transaction.started_at)
 
 
 def _lock_rows(gateway: Gateway) -> Iterator[Row]:
+    """Yield a row for `pg_locks` for each lock that is held or awaited."""
     for line in gateway.transactions.locks.snapshot():
         kind = line.resource[0] if isinstance(line.resource[0], str) else "tuple"
         known = {"rows": "relation", "catalog": "object"}.get(kind, kind)
@@ -93,6 +99,7 @@ def _prepared_rows(gateway: Gateway) -> Iterator[Row]:
 
 
 def _time(seconds: float) -> datetime | None:
+    """Convert Unix time to a UTC datetime, or 0 to None."""
     return datetime.fromtimestamp(seconds, UTC) if seconds else None
 
 

@@ -52,7 +52,10 @@ _MINE = "database_name = 'memory' AND NOT internal"
 
 
 def sources(shards: Iterable[str]) -> Contents:
-    """Return the queries that copy DuckDB's lists. They read only these shards, which are those in `source_homes`."""
+    """Return the queries that copy DuckDB's lists of tables, columns, indexes and so on into `source_*` tables.
+
+    They read only `shards`, which are those in `source_homes`.
+    """
     lists = table_lists(
         f"{S}.source_homes", f"database_name IN ({', '.join(map(quote_string, ['', *shards]))})"
     )

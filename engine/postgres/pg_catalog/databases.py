@@ -19,7 +19,7 @@ def names(gateway: Gateway) -> tuple[str, ...]:
 
 
 def table(databases: tuple[str, ...]) -> Columns:
-    """Return the source table for `CONTENTS`. A database's OID is derived from its name."""
+    """Return the OIDs and names from which `pg_database` is filled. An OID is derived from the name."""
     return columns(
         "oid:UINTEGER name:VARCHAR",
         [

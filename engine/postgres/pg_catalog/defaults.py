@@ -18,7 +18,10 @@ _NUMBERS = re.compile(r"smallint|integer|bigint|numeric|real|double precision")
 
 
 def shown_default(default: str, type_name: str) -> str:
-    """Convert DuckDB's text of a default. `type_name` is the column's PostgreSQL type, without modifiers."""
+    """Return a column default as PostgreSQL shows it, such as `'a'::text`, given DuckDB's text of it.
+
+    `type_name` is the column's PostgreSQL type, without modifiers.
+    """
     if default.startswith("nextval("):
         return _SEQUENCE.sub(r"nextval('\1'::regclass)", _PLAIN_NAME.sub(r"\1", default))
     value = _without_casts(significant(default))
@@ -40,6 +43,7 @@ def _without_casts(value: list[Lexeme]) -> list[Lexeme]:
 
 
 def _constant(text: str, type_name: str) -> str:
+    """Format a constant default: a Boolean or unsigned number bare, and anything else as `'text'::type`."""
     if type_name == "boolean" and text in ("t", "f"):
         return "true" if text == "t" else "false"
     if _NUMBERS.fullmatch(type_name) and re.fullmatch(r"\d+(\.\d+)?", text):
@@ -58,4 +62,5 @@ def _elements(value: list[Lexeme], words: list[str]) -> list[str] | None:
 
 
 def _element(text: str) -> str:
+    """Return a string as an element of PostgreSQL's array text, quoted and escaped if necessary."""
     return '"' + re.sub(r'["\\]', r"\\\g<0>", text) + '"' if _NEEDS_QUOTES.search(text) else text

@@ -21,18 +21,22 @@ _NO_OIDS = "unnest(CAST([] AS UINTEGER[]))"
 
 
 def _looked_up(column: str, table: str, condition: str) -> str:
+    """Return a scalar subquery that reads one column of the catalog lookup table row that meets `condition`."""
     return f"(SELECT any_value(duckraft_{column}) FROM {S}.look_{table} WHERE {condition})"
 
 
 def _definition(part: str = "0") -> str:
+    """Return a subquery for the definition of the object `the_oid`, or of its index column number `part`."""
     return _looked_up("definition", "definitions", f"duckraft_oid = the_oid AND duckraft_part = {part}")
 
 
 def _comment(condition: str) -> str:
+    """Return a subquery for the comment on the object `the_oid` that meets `condition`."""
     return _looked_up("comment", "comments", f"duckraft_oid = the_oid AND {condition}")
 
 
 def _of_function(column: str) -> str:
+    """Return a subquery for one property of the function `the_oid`, such as its arguments or result type."""
     return _looked_up(column, "functions", "duckraft_oid = the_oid")
 
 
@@ -97,6 +101,7 @@ _HAS_PRIVILEGE = (
 
 
 def _has_column_privilege(condition: str) -> str:
+    """Return SQL that tests whether a user has a privilege on a table, or on a column that meets `condition`."""
     return (
         f"{_HAS_PRIVILEGE} OR EXISTS (SELECT 1 FROM {S}.look_column_rights WHERE duckraft_relation = {_RELATION}"
         f" AND {condition} AND list_contains(duckraft_roles, lower(CAST(the_user AS VARCHAR)))"
@@ -517,7 +522,7 @@ INFORMATION_MACROS: dict[str, Macro] = {
 
 
 def statements() -> list[str]:
-    """Return the statements that create all macros."""
+    """Return the CREATE MACRO statements for all emulated PostgreSQL system functions."""
     return [
         f"CREATE OR REPLACE MACRO {schema}.{name}"
         + ", ".join(f"({parameters}) AS {table}{with_full_names(body)}" for parameters, body in overloads)

@@ -91,7 +91,7 @@ class BuiltinType:
 
 @cache
 def relations() -> dict[str, Relation]:
-    """Return all relations by name. Only names in `information_schema` are qualified."""
+    """Return the layout of each emulated catalog relation by name. Only `information_schema` names are qualified."""
     return {line.split(" ", 1)[0]: relation for line, relation in _relations()}
 
 
@@ -102,6 +102,7 @@ def builtin_types() -> tuple[BuiltinType, ...]:
 
 
 def _relations() -> Iterator[tuple[str, Relation]]:
+    """Yield each line of `relations.txt` with the catalog relation that it describes, assigning OIDs to views."""
     for number, line in enumerate(_lines("relations.txt")):
         name, oid, *columns = line.split(" ")
         pairs = tuple((column.split(":")[0], column.split(":")[1]) for column in columns)
@@ -111,6 +112,7 @@ def _relations() -> Iterator[tuple[str, Relation]]:
 
 
 def _builtin(line: str) -> BuiltinType:
+    """Parse one line of `builtin_types.txt` into the `pg_type` fields of a built-in type."""
     (
         oid,
         name,
@@ -146,14 +148,17 @@ def _builtin(line: str) -> BuiltinType:
 
 
 def _lines(name: str) -> list[str]:
+    """Read the lines of a data file that is stored next to this module."""
     return (Path(__file__).parent / name).read_text(encoding="utf-8").splitlines()
 
 
 def _type(kind: str) -> str:
+    """Return the DuckDB type for a catalog column's PostgreSQL type, in which a leading `_` means an array."""
     if kind == "_char":
         return "VARCHAR[]"
     return f"{_TYPES[kind[1:]][0]}[]" if kind.startswith("_") else _TYPES[kind][0]
 
 
 def _default(kind: str, in_information_schema: bool) -> str:
+    """Return a catalog column's SQL default, such as 0 or false. Arrays and `information_schema` default to NULL."""
     return "NULL" if kind.startswith("_") or in_information_schema else _TYPES[kind][1]

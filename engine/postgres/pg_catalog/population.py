@@ -53,9 +53,9 @@ _shown: WeakKeyDictionary[duck.Connection, _FilledVersions] = WeakKeyDictionary(
 
 
 def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
-    """Create or update the relations that a statement may read. Raises errors.Error.
+    """Create or refill the emulated `pg_catalog` and `information_schema` tables that a statement may read.
 
-    `sql` is the client's original text, and `session` the name of its session.
+    `sql` is the client's original text, and `session` the name of its session. Raises errors.Error.
     """
     try:
         _refresh(gateway, sql, session)
@@ -65,6 +65,7 @@ def refresh(gateway: Gateway, sql: str, session: str = "") -> None:
 
 
 def _refresh(gateway: Gateway, sql: str, session: str) -> None:
+    """Refill, in one transaction, the catalog tables that are stale for `sql`. The first call creates them all."""
     shown = _shown.setdefault(gateway.instance, _FilledVersions())
     with shown.lock:
         version = gateway.catalog.version

@@ -41,7 +41,7 @@ def role_oid(name: str) -> int:
 
 
 def tables(access: Access) -> dict[str, Columns]:
-    """Return the source tables for `CONTENTS`."""
+    """Return the source tables of roles, memberships, owners, grants and policies for the catalog, by name."""
     roles = [role for role in access.roles.values() if role.name != SYSTEM_ROLE]
     return {
         "source_roles": columns(
@@ -85,6 +85,7 @@ def tables(access: Access) -> dict[str, Columns]:
 
 
 def _of_rows_and_columns(access: Access) -> dict[str, Columns]:
+    """Return the catalog's source tables for row-level security flags, policies and column grants, by name."""
     table, secured = "schema_name:VARCHAR name:VARCHAR", access.row_security.items()
     return {
         "source_row_security": columns(
@@ -104,6 +105,7 @@ def _of_rows_and_columns(access: Access) -> dict[str, Columns]:
 
 
 def _policy(table: Object, policy: Policy) -> Row:
+    """Return the values that `pg_policy` and `pg_policies` show for one row-level security policy."""
     letter = "*" if policy.command == ALL else _LETTERS[TablePrivilege(policy.command)]
     oids = [0 if name == PUBLIC else role_oid(name) for name in policy.roles]
     using, check = (f"({sql})" if sql else None for sql in (policy.using, policy.check))
@@ -122,6 +124,7 @@ def _policy(table: Object, policy: Policy) -> Row:
 
 
 def _column_grants(access: Access) -> Iterator[Row]:
+    """Yield a row per column and grantee, with its privileges, its ACL item and the roles that can use them."""
     for (kind, schema, name), granted in access.grants.items():
         for role, privileges in granted.items() if kind.startswith(COLUMN) else ():
             members = [one for one in access.roles if role in access.acting_as(one)]
@@ -130,6 +133,7 @@ def _column_grants(access: Access) -> Iterator[Row]:
 
 
 def _acl_item(access: Access, table: Object, role: str, privileges: frozenset[TablePrivilege]) -> str:
+    """Format a role's privileges as a PostgreSQL ACL item such as `ann=rw/bob`, with the owner as grantor."""
     letters = "".join(letter for right, letter in _LETTERS.items() if right in privileges)
     return f"{'' if role == PUBLIC else role}={letters}/{access.owners.get(table, SYSTEM_ROLE)}"
 
@@ -147,12 +151,14 @@ def _effective_privileges(access: Access) -> Iterator[Row]:
 
 
 def _owners(access: Access) -> Iterator[Row]:
+    """Yield (schema, name, owner OID) for each relation that has a recorded owner."""
     for (kind, schema, name), owner in access.owners.items():
         if kind == RELATION:
             yield schema, name, role_oid(owner)
 
 
 def _grants(access: Access) -> Iterator[Row]:
+    """Yield a row per relation and grantee, with the directly granted privileges and their ACL item."""
     for (kind, schema, name), granted in access.grants.items():
         if kind != RELATION:
             continue

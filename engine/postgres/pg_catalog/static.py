@@ -31,7 +31,7 @@ def columns(names_and_types: str, rows: Iterable[Row]) -> Columns:
 
 
 def tables() -> dict[str, Columns]:
-    """Return the static source tables, which are created once."""
+    """Return the source tables that never change: system relations, their columns, built-in types and settings."""
     return {
         "system_relations": columns(
             "oid:UINTEGER name:VARCHAR namespace:UINTEGER kind:VARCHAR columns:SMALLINT", _relation_rows()
@@ -56,6 +56,7 @@ def tables() -> dict[str, Columns]:
 
 
 def _relation_rows() -> Iterable[Row]:
+    """Yield the OID, name, namespace, kind and column count of each system relation, for `pg_class`."""
     for relation in relations().values():
         namespace = INFORMATION_NAMESPACE if relation.in_information_schema else SYSTEM_NAMESPACE
         yield (
@@ -68,6 +69,7 @@ def _relation_rows() -> Iterable[Row]:
 
 
 def _attribute_rows() -> Iterable[Row]:
+    """Yield a `pg_attribute` row for each column of each system relation."""
     types = {known.name: known for known in builtin_types()}
     for relation in relations().values():
         for number, (name, kind) in enumerate(relation.columns, start=1):
@@ -87,6 +89,7 @@ def _attribute_rows() -> Iterable[Row]:
 
 
 def _type_row(known: BuiltinType) -> Row:
+    """Return the `pg_type` row of a built-in type, deriving its I/O function names from its input function."""
     stem = known.reader.removesuffix("_in").removesuffix("in")
     joint = "_" if known.reader.endswith("_in") else ""
     functions = (f"{stem}{joint}{suffix}" for suffix in ("in", "out", "recv", "send"))
@@ -159,6 +162,7 @@ def index_parts(indexes: Iterable[Row]) -> Columns:
 
 
 def _declared(definition: str) -> tuple[list[str], str | None]:
+    """Return the key sort orders that a CREATE INDEX records, and its predicate in parentheses or None."""
     options = IndexOptions.of(definition)
     reader = Reader(options.condition)
     is_enclosed = reader.symbol(0) == "(" and reader.closing(0) == reader.end - 1
@@ -181,7 +185,10 @@ def parts(listed: str) -> list[str]:
 
 
 def _plain(part: str) -> str:
-    """Return an unquoted column name or an expression. DuckDB lists all but plain names as strings."""
+    """Unquote one index key from DuckDB's list, giving a column name or an expression.
+
+    DuckDB lists all but plain names as strings.
+    """
     lexemes = significant(part)
     if len(lexemes) != 1:
         return part

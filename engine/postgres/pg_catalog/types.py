@@ -232,7 +232,7 @@ def in_catalog(duckdb_type: str) -> str:
 
 
 def as_in_catalog(columns: Sequence[Column]) -> tuple[Column, ...]:
-    """Return the result columns of a catalog query, with `in_catalog` applied to their types."""
+    """Return a catalog query's result columns, with unsigned types retyped as `oid`, `int2vector` or `oidvector`."""
     return tuple(replace(column, type=in_catalog(column.type)) for column in columns)
 
 
@@ -247,6 +247,7 @@ def duckdb_type(oid: int) -> str | None:
 
 
 def _scalar_oid(kind: str) -> int:
+    """Return the PostgreSQL OID for a non-array DuckDB type: JSON for a nested type, and text for an unlisted one."""
     known = _OF_DUCKDB.get(kind)
     if known is not None:
         return known

@@ -27,6 +27,7 @@ _TIMES = matching(rf"{_NUMBER}\s*(?-i:us|ms|s|min|h|d)?", "a number of us, ms, s
 
 
 def _fixed(name: str, value: str, *, is_reported: bool = False) -> Setting:
+    """Define a read-only setting, which clients can show but not change."""
     return Setting(name, value, _TEXT, is_reported=is_reported, is_fixed=True)
 
 
@@ -36,6 +37,7 @@ def _one_of(name: str, *values: str, missing: tuple[str, ...] = (), is_reported:
 
 
 def _client_encoding(value: str, _name: str) -> str:
+    """Normalize a `client_encoding` to UTF8. Raises NotSupportedError unless it is UTF8, SQL_ASCII or auto."""
     # Normalize the name as PostgreSQL does, since some clients send it in quotes.
     folded = "".join(character for character in value.lower() if character.isalnum())
     if folded in ("utf8", "unicode", "sqlascii", "auto"):
@@ -68,6 +70,7 @@ def _date_style(value: str, _name: str) -> str:
 
 
 def _strings(value: str, _name: str) -> str:
+    """Validate `standard_conforming_strings` and return "on". Raises NotSupportedError if it is turned off."""
     if not is_on("standard_conforming_strings", value):
         raise NotSupportedError(
             "standard_conforming_strings cannot be turned off", hint="Write a string with escapes as E'…'."

@@ -122,6 +122,7 @@ class SessionSettings:
 
     @property
     def _is_standby(self) -> bool:
+        """Return whether the database is a read-only standby of another one."""
         return self._gateway.catalog.standby is not None
 
     def knows(self, name: str) -> bool:
@@ -149,7 +150,10 @@ class SessionSettings:
         return None if "." in folded else self._default(folded)
 
     def plain(self, folded: str) -> str | None:
-        """Return a value faster than `get`, for a setting that the session itself does not store."""
+        """Return a setting's stored value or its default, without asking the session as the slower `get` does.
+
+        Use it only for a setting that the session itself does not store.
+        """
         return self._values[folded] if folded in self._values else self._default(folded)
 
     def set(self, name: str, value: str, *, local: bool = False) -> None:
@@ -230,6 +234,7 @@ class SessionSettings:
             self._apply(session, name, value)
 
     def _apply(self, session: ClientSession, folded: str, value: str) -> None:
+        """Apply a setting to the engine's session, as its search path, as a security setting or by running SET."""
         if folded == SEARCH_PATH:
             self._path = search_path.apply_search_path(session, value)
         elif is_security_setting(folded):
@@ -240,11 +245,13 @@ class SessionSettings:
             )
 
     def _own(self, folded: str) -> str:
-        """Return the session's own value, which a locked one may hide until the role changes."""
+        """Return the value that the session itself has set, or "". A locked value may hide it until the role changes.
+        """
         values = self._session().context.security.values
         return (values.get(folded) if "." in folded else self.get(folded)) or ""
 
     def _default(self, folded: str) -> str:
+        """Return a setting's default, or "" if it has none. For a DuckDB setting, that is the instance's value."""
         if folded in KNOWN:
             return KNOWN[folded].default
         if folded in DUCKDB_SETTINGS:
@@ -267,6 +274,7 @@ class SessionSettings:
         )
 
     def _checked(self, name: str, value: str) -> str:
+        """Validate a setting's value and return it normalized. Raises errors.Error for a bad name or value."""
         folded = name.lower()
         if folded == "timezone":
             return time_zone(self._gateway, value)
@@ -279,6 +287,10 @@ class SessionSettings:
         return value
 
     def _put_in_transaction(self, folded: str, value: str, *, local: bool) -> None:
+        """Change a setting, and record what commit and rollback must restore.
+
+        SET LOCAL needs a transaction to apply.
+        """
         transactions = self._session().context.connections.transactions
         transactions.check_usable()
         if transactions.explicit is not None:
@@ -293,6 +305,7 @@ class SessionSettings:
         self._put(folded, value)
 
     def _put(self, folded: str, value: str) -> None:
+        """Store a setting's value, pass it to the engine if needed, and queue a change for reporting to the client."""
         if self._is_engine_setting(folded):
             self._apply(self._session(), folded, value)
         changed = self._values.get(folded) != value
@@ -302,6 +315,7 @@ class SessionSettings:
             self._reported[KNOWN[folded].name if folded in KNOWN else name] = None
 
     def _is_engine_setting(self, folded: str) -> bool:
+        """Return whether a setting must be applied to the engine's session, rather than only stored here."""
         return (
             folded in SESSION_SETTINGS
             or folded in DUCKDB_SETTINGS

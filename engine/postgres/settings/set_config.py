@@ -41,7 +41,7 @@ class SetConfig(Statement):
         return tuple(Column(call.name, "VARCHAR") for call in self._calls)
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Evaluate the calls, row by row."""
+        """Run the `set_config` and `current_setting` calls for each row of arguments, and return their values."""
         self._state.check_usable()
         if self.query:
             given = self._state.run(self.query, parameters).fetchall()
@@ -54,6 +54,7 @@ class SetConfig(Statement):
         return Result(self.describe(), "SELECT", rows=rows, rowcount=len(rows))
 
     def _run(self, call: _Call, arguments: list[str | None]) -> str | None:
+        """Run one `set_config` or `current_setting`. Return the value, or None for an unknown one with `missing_ok`."""
         name = arguments[0]
         if name is None:
             raise ProgrammingError("the name of a setting must not be NULL", sqlstate="22004")
@@ -88,6 +89,7 @@ def find_set_config(state: ConfiguredClient, sql: str) -> Statement | None:
 
 
 def _is_constant(lexeme: Lexeme) -> bool:
+    """Return whether a lexeme is a string literal, TRUE or FALSE."""
     return lexeme.string is not None or lexeme.upper in ("TRUE", "FALSE")
 
 

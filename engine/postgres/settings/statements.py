@@ -27,7 +27,7 @@ class Change(Statement):
         self._do = do
 
     def run(self, parameters: Parameters = None) -> Result:
-        """Change the setting."""
+        """Apply the SET or RESET, and return an empty result with its command tag."""
         refuse_parameters(parameters)
         self._do()
         return Result((), self._tag)
@@ -199,6 +199,7 @@ def _set(state: ConfiguredClient, name: str, values: list[str] | None, *, local:
 
 
 def _set_path(state: ConfiguredClient, values: list[str] | None, *, local: bool) -> Statement:
+    """Return a statement that sets `search_path`, with `$user` and empty names quoted, or resets it for None."""
     if values is not None:
         values = [f'"{value}"' if value in ("$user", "") else value for value in values]
     return _set(state, SEARCH_PATH, values, local=local)
@@ -222,6 +223,7 @@ def _check_user(state: ConfiguredClient, values: list[str] | None) -> None:
 
 
 def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | None) -> Statement:
+    """Return a statement that sets `transaction_isolation` or `transaction_read_only` through SET TRANSACTION."""
     value = ", ".join(values or [])
     if name == "transaction_read_only":
         value = "READ ONLY" if value.lower() in ("on", "true", "yes", "1") else "READ WRITE"

@@ -24,11 +24,12 @@ def full_in_s(node: Node) -> float | None:
 
 
 def forecasts(state: State) -> list[Advice]:
-    """Return all forecasts, the most urgent first."""
+    """Return warnings of disks that will fill up and shards that will exceed a limit, the most urgent first."""
     return [advice for _, advice in sorted((*_of_disks(state), *_of_shards(state)), key=lambda one: one[0])]
 
 
 def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
+    """Yield (seconds left, advice) for each node whose disk is projected to be full within a week."""
     for node in state.nodes:
         left_s = full_in_s(node)
         if left_s is not None and left_s < _WEEK_S:
@@ -39,6 +40,7 @@ def _of_disks(state: State) -> Iterator[tuple[float, Advice]]:
 
 
 def _of_shards(state: State) -> Iterator[tuple[float, Advice]]:
+    """Yield (seconds left, advice) for each shard projected to be too large in a week, or too busy in a day."""
     limits = state.limits
     for table in (table for table in state.tables if table.kind != "reference"):
         for shard in table.shards:

@@ -64,4 +64,5 @@ def _above_each(keys: Sequence[Key]) -> Iterator[tuple[str, float, float]]:
 
 
 def _divides_load(above: float, whole: float) -> bool:
+    """Return whether a split leaves each side at least 15 % of a nonzero load."""
     return whole > 0 and _SIDE_LEAST <= above / whole <= 1 - _SIDE_LEAST

@@ -98,6 +98,7 @@ def for_evenness(state: State) -> Iterator[Advice]:
 def _moving(
     kind: Kind, group: Group, nodes: Sequence[str], what: str, why: str, *, is_automatic: bool
 ) -> Advice:
+    """Return advice to move a group's replicas to `nodes`, with the ALTER REPLICATION GROUP that does it."""
     move = Move(group.name, group.nodes, tuple(nodes))
     return Advice(kind, f"group {group.name}", what, why, move.statement, is_automatic, move=move)
 

@@ -17,7 +17,10 @@ from .state import Group, State
 
 
 def advise(state: State) -> list[Advice]:
-    """Return all advice. Replicas come first: rows depend on which groups stay, and an empty group moves fast."""
+    """Return all rebalancing advice for a cluster, in order of priority.
+
+    Replicas come first: rows depend on which groups stay, and an empty group moves fast.
+    """
     emptied = {name for name, twin in spare_groups(state).items() if twin is None}
     return [
         *for_leaving_nodes(state, emptied),

@@ -45,13 +45,14 @@ class AdviceScheduler:
         )
 
     def followed(self, advice: Advice, now_s: float) -> None:
-        """Record that the advice's statement has ended, successfully or not."""
+        """Record that the advice was tried, successfully or not: double its backoff, and start its table's cooldown."""
         _, waited_s = self._tried.get(_identity(advice), (now_s, 0.0))
         self._tried[_identity(advice)] = now_s, min(max(_AGAIN_S, 2 * waited_s), _AGAIN_MOST_S)
         if advice.table:
             self._moved_at_s[advice.table] = now_s
 
     def _is_due(self, advice: Advice, now_s: float, interval_s: float) -> bool:
+        """Return whether advice may run now: its backoff and cooldown are over, and a high load has persisted."""
         ended_s, wait_s = self._tried.get(_identity(advice), (now_s, 0.0))
         if now_s < ended_s + wait_s or (advice.kind in _OF_SHARDS and advice.table in self._moved_at_s):
             return False

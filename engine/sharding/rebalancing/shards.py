@@ -64,6 +64,7 @@ def about(table: Table, shard: Shard) -> str:
 
 
 def _advice(state: State, kind: Kind, table: Table, shard: Shard, why: str) -> Advice:
+    """Return the advice for a busy or large shard. It is automatic if a statement helps and the table has no task."""
     step = (
         _for_local_table(kind, table, shard)
         if shard.group == HOME
@@ -115,6 +116,7 @@ def _for_keys(table: Table, shard: Shard) -> _Step | None:
 
 
 def _for_distributed_table(state: State, kind: Kind, table: Table, shard: Shard) -> _Step:
+    """Return a split or move of a shard to the least loaded group where that helps, or else a manual remedy."""
     figure_of = state.load_in if kind is Kind.BUSY else state.bytes_in
     here = figure_of(shard.group)
     for taker in sorted(

@@ -28,7 +28,10 @@ class History:
         self._points: dict[str, list[Point]] = {}
 
     def note(self, at_s: float, values: Mapping[str, float | None]) -> None:
-        """Record the values of all current metrics, with None for one that could not be measured."""
+        """Add each metric's value to its history, at most once a minute, and forget the metrics that are absent.
+
+        A value of None means that the metric could not be measured.
+        """
         self._points = {name: self._points.get(name, []) for name in values}
         for name, value in values.items():
             points = self._points[name]

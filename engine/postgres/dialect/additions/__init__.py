@@ -100,7 +100,7 @@ def translated(
     types: Mapping[str, str] = _NOTHING,
     values: Mapping[str, object] = _NOTHING,
 ) -> str:
-    """Return the text to run in place of `sql`, and refresh the catalog tables that it reads.
+    """Rewrite the PostgreSQL features in `sql` that DuckDB lacks, and refresh the catalog tables that it reads.
 
     The same object is returned if nothing changes. `types` holds the known DuckDB types of parameters, by number or
     name. `values` holds their values; a caller that passes them must translate again for each run if
@@ -170,6 +170,7 @@ def _may_give_identities(context: Context, folded: str) -> bool:
 
 
 def _rewritten(context: Context, sql: str) -> str:
+    """Return `sql` with PostgreSQL's catalog names, functions and casts emulated, and refresh the tables it reads."""
     folded, database = sql.lower(), context.gateway.name
     is_concerned = (_may_concern(folded) and _CONCERNED.search(sql)) or _WITHOUT_COLUMNS.search(folded)
     if not is_concerned and (database == MAIN or database.lower() not in folded):
@@ -219,7 +220,7 @@ def _time_zone(context: Context) -> str:
 
 
 def _may_concern(folded: str) -> bool:
-    """Return whether the lowercased statement contains any of `_HINTS`."""
+    """Return whether a lowercased statement may need a catalog rewrite, by a fast substring search."""
     for hint in _HINTS:  # noqa: SIM110 - `any` takes twice the time.
         if hint in folded:
             return True

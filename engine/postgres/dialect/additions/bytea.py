@@ -75,7 +75,7 @@ def _written(text: str, lexeme: Lexeme) -> str:
 
 
 def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for each use of the type `bytea`. Raises DataError."""
+    """Yield the edits that make `bytea` casts, literals and defaults decode as in PostgreSQL. Raises DataError."""
     for index, lexeme in enumerate(lexemes):
         if lexeme.upper != "BYTEA":
             continue
@@ -103,6 +103,7 @@ def _default(lexemes: list[Lexeme], index: int) -> list[Lexeme]:
 
 
 def _literals(lexemes: Iterable[Lexeme]) -> Iterator[Edit]:
+    """Yield an edit for each string among the lexemes that converts its `bytea` escapes to DuckDB's."""
     for lexeme in lexemes:
         edit = literal(lexeme) if lexeme.kind is Kind.STRING else None
         if edit is not None:
@@ -110,7 +111,10 @@ def _literals(lexemes: Iterable[Lexeme]) -> Iterator[Edit]:
 
 
 def _cast(lexemes: list[Lexeme], at: int, kind: int, *, is_operator: bool) -> Iterator[Edit]:
-    """Yield the edits for a cast whose `::` or AS is at `at`, and whose type is at `kind`."""
+    """Yield the edits for one cast to `bytea`: a literal is converted now, and an expression decoded at run time.
+
+    The cast's `::` or AS is at `at`, and its type at `kind`.
+    """
     first = operand_start(lexemes, at) if is_operator else opening_of(lexemes, at) + 1
     inner, end = first, at
     while text_at(lexemes, inner) == "(" and matching_parenthesis(lexemes, inner) == end - 1:

@@ -95,7 +95,10 @@ class RewriteContext:
 
 
 def rewritten(sql: str, meaning: RewriteContext) -> str:
-    """Return the statement for DuckDB, or the same object if it is unchanged. Raises errors.NotSupportedError."""
+    """Replace PostgreSQL's catalog relations, functions, types and literals in `sql` by their emulations.
+
+    Return the same object if nothing changes. Raises errors.NotSupportedError.
+    """
     lexemes = significant(sql)
     edits = _without_database(lexemes, meaning)
     edits += [
@@ -140,6 +143,7 @@ def _without_database(lexemes: list[Lexeme], meaning: RewriteContext) -> list[Ed
 
 
 def _edits(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
+    """Yield the edits that map each PostgreSQL cast and name in a statement to its DuckDB equivalent."""
     index = 0
     while index < len(lexemes):
         lexeme = lexemes[index]
@@ -152,7 +156,7 @@ def _edits(lexemes: list[Lexeme], meaning: RewriteContext) -> Iterator[Edit]:
 
 
 def _name(lexemes: list[Lexeme], index: int, meaning: RewriteContext) -> Generator[Edit, None, int]:
-    """Yield the edits for the name at `index`, and return the index after it."""
+    """Yield the edits that map a PostgreSQL schema, relation or function name to DuckDB. Return the next index."""
     lexeme, name = lexemes[index], folded_at(lexemes, index)
     follows, before = text_at(lexemes, index + 1), text_at(lexemes, index - 1)
     if before == ".":
@@ -252,6 +256,7 @@ def _writes(lexemes: list[Lexeme]) -> bool:
 
 
 def _constant(function: str, meaning: RewriteContext) -> str:
+    """Return constant SQL for `current_schema` or `current_database`, for shards, which lack the catalog macros."""
     is_schema = function == "current_schema"
     return (
         f"({meaning.schemas_sql})[1]" if is_schema else f"CAST({quote_string(meaning.database)} AS VARCHAR)"

@@ -115,7 +115,7 @@ def with_ctids(context: Context, sql: str) -> str:
 
 
 def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
-    """Return the first table that a statement reads or writes, or None if it is not in the catalog."""
+    """Return a ctid builder for the statement's first table, or None if that table is not in the catalog."""
     words = [lexeme.upper for lexeme in lexemes]
     verb = next((word for word in words if word in _VERBS or word == "SELECT"), "")
     if not verb or (verb != "UPDATE" and "FROM" not in words):
@@ -140,7 +140,10 @@ def _rows(context: Context, sql: str, lexemes: list[Lexeme]) -> _Rows | None:
 
 
 def _edits(sql: str, lexemes: list[Lexeme], index: int, rows: _Rows) -> Iterator[Edit]:
-    """Yield the edits for the `ctid` at `index`. Raises NotSupportedError."""
+    """Yield the edit that replaces one `ctid`, or a comparison with it, by SQL over the table's key or columns.
+
+    Raises NotSupportedError.
+    """
     first = index - 2 if text_at(lexemes, index - 1) == "." else index
     start, follows = lexemes[first].start, text_at(lexemes, index + 1).upper()
     if first != index and folded_at(lexemes, first) != _folded(rows.called):
@@ -197,10 +200,12 @@ def _literal(lexemes: list[Lexeme], index: int) -> tuple[int, int] | None:
 
 
 def _folded(called: str) -> str:
+    """Return a table name or alias in lowercase, without its quotes."""
     return called.strip('"').lower()
 
 
 def _refused(lexeme: Lexeme, what: str) -> NotSupportedError:
+    """Return the error "ctid … is not supported here", positioned at the lexeme."""
     return NotSupportedError(
         f"ctid {what} is not supported here", hint="Identify the rows by a key.", position=lexeme.start + 1
     )

@@ -59,7 +59,7 @@ _NO_ALIASES = frozenset(
 
 
 def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for the constructs of a catalog query."""
+    """Yield the edits for catalog query syntax that DuckDB lacks, such as 0-based vector subscripts and `xmin`."""
     for index, lexeme in enumerate(lexemes):
         name, follows = folded_at(lexemes, index), text_at(lexemes, index + 1)
         if name in _VECTORS and follows == "[":
@@ -76,7 +76,7 @@ def forms(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for `(value).*` and for empty select lists."""
+    """Yield the edits that turn `(value).*` into `value.*`, and add a placeholder column to an empty select list."""
     for index, lexeme in enumerate(lexemes):
         is_name = text_at(lexemes, index - 1).upper() in ("AS", ".")
         is_empty = text_at(lexemes, index + 1).upper() in ("FROM", "WHERE", ")", ";", "")
@@ -89,7 +89,7 @@ def fields(lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def functions_in_from(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for scalar functions in a FROM clause."""
+    """Yield the edits that wrap each scalar function in a FROM clause in a subquery."""
     for index in range(len(lexemes) - 1):
         name = folded_at(lexemes, index)
         if name in _SCALARS and lexemes[index + 1].text == "(" and is_in_from(lexemes, index):
@@ -105,7 +105,7 @@ def of_vector(lexemes: list[Lexeme], opening: int) -> bool:
 
 
 def _call(lexemes: list[Lexeme], index: int, name: str, closing: int) -> Iterator[Edit]:
-    """Yield the edits for the call at `index`, whose arguments end at `closing`."""
+    """Yield the edits that adapt `format()`, `ANY(ARRAY(…))` or a `generate_series()` outside FROM to DuckDB."""
     lexeme = lexemes[index]
     if name == "format" and lexeme.kind is Kind.WORD:
         yield Edit(lexeme.start, lexeme.end, f"{SCHEMA}.formatted")

@@ -52,7 +52,7 @@ def with_dependent_columns(sql: str, lookup: Lookup) -> str:
 
 
 def _added(reader: Reader, group: int, lookup: Lookup) -> Iterator[Edit]:
-    """Yield the edits that append columns to the GROUP BY at index `group`."""
+    """Yield the edits that append to one GROUP BY the used columns of each table whose primary key it contains."""
     before = _level(reader, range(group, -1, -1), frozenset({"SELECT"}))
     select, end = before[-1] - 1, _level(reader, range(group, reader.end), _AFTER_GROUP_BY)[-1] + 1
     own = [at for at in range(select, end) if reader.depths[at] == reader.depths[group]]

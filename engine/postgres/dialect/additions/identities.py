@@ -86,6 +86,7 @@ def _inserted(parts: InsertParts, table: Table) -> Iterator[tuple[str, Piece]]:
 
 
 def _updated(parts: InsertParts) -> Iterator[str]:
+    """Yield the folded names of the columns that ON CONFLICT DO UPDATE sets to anything but DEFAULT."""
     conflict = parse_conflict(parts.tail)
     for column in () if conflict is None else conflict.columns:
         if conflict is not None and not re.search(
@@ -95,10 +96,12 @@ def _updated(parts: InsertParts) -> Iterator[str]:
 
 
 def _given(names: Sequence[str], values: Sequence[Piece | None]) -> list[tuple[str, Piece]]:
+    """Pair folded column names with their values, omitting those that are DEFAULT."""
     return [(folded(name), value) for name, value in zip(names, values, strict=False) if value is not None]
 
 
 def _check(columns: Sequence[str], kinds: dict[str, str], message: str, hint: str | None) -> None:
+    """Raise ProgrammingError (428C9) if any of the columns is GENERATED ALWAYS AS IDENTITY."""
     for column in columns:
         if kinds.get(column) == "ALWAYS":
             detail = f'Column "{column}" is an identity column defined as GENERATED ALWAYS.'
@@ -106,6 +109,7 @@ def _check(columns: Sequence[str], kinds: dict[str, str], message: str, hint: st
 
 
 def _default(value: Piece) -> Edit:
+    """Return the edit that replaces a value by DEFAULT. Raises NotSupportedError for a query or parameter."""
     if value.offset is None or "$" in value.text:
         raise NotSupportedError(
             "OVERRIDING USER VALUE is not supported with a query or a parameter",

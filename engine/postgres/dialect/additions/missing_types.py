@@ -145,6 +145,7 @@ def _is_value(lexeme: Lexeme) -> bool:
 
 
 def _look_up(lexemes: list[Lexeme], index: int, last: int, kind: str) -> Iterator[Edit]:
+    """Yield the edits that turn a cast to `regclass` or the like into a lookup of an OID or a name, by context."""
     if text_at(lexemes, last + 1) == "[":
         yield Edit(lexemes[index + 1].start, lexemes[last].end, "UINTEGER")
         names = items_of(lexemes[index - 1]) or []

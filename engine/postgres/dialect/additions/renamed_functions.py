@@ -86,9 +86,10 @@ _DEFINING = frozenset({"MACRO", "FUNCTION", "EXISTS", "INTO", "TABLE"})
 def calls(
     lexemes: list[Lexeme], is_macro: Callable[[str], bool], time_zone: Callable[[], str]
 ) -> Iterator[Edit]:
-    """Yield the edits for calls of these functions. Raises errors.NotSupportedError.
+    """Yield the edits that rewrite PostgreSQL functions such as `json_agg` and `to_char` with DuckDB's built-ins.
 
-    `is_macro` tests for a user-defined macro, and `time_zone` returns the session's time zone.
+    `is_macro` tests for a user-defined macro, and `time_zone` returns the session's time zone. Raises
+    errors.NotSupportedError.
     """
     for index, lexeme in enumerate(lexemes):
         name = folded_at(lexemes, index)
@@ -167,6 +168,7 @@ def _with_template(name: str, template: list[Lexeme], time_zone: Callable[[], st
 
 
 def _hint(name: str, template: str) -> str:
+    """Return the error hint for an unsupported template of `to_char`, `to_date` or `to_timestamp`."""
     if name != "to_char":
         return "Use strptime(text, '%d.%m.%y') to parse a time with a DuckDB format."
     if not template.strip("FMSL90,.DG "):
@@ -178,4 +180,5 @@ def _hint(name: str, template: str) -> str:
 
 
 def _refused(name: str, at: Lexeme, what: str, hint: str) -> NotSupportedError:
+    """Return the error "name() with … is not supported", positioned at the lexeme."""
     return NotSupportedError(f"{name}() with {what} is not supported", hint=hint, position=at.start + 1)

@@ -21,12 +21,16 @@ from .tables import table_named
 
 
 def with_sequences(context: Context, sql: str) -> str:
-    """Replace such calls by sequence names, or return the same object. Raises ProgrammingError."""
+    """Replace `pg_get_serial_sequence(…)` inside `setval` and the like by the sequence's name.
+
+    Return the same object if there is no such call. Raises ProgrammingError.
+    """
     edits = list(_edits(context, significant(sql)))
     return edited(sql, edits) if edits else sql
 
 
 def _edits(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
+    """Yield the edits that resolve `pg_get_serial_sequence` in a sequence function, to NULL if there is none."""
     for index in range(len(lexemes)):
         if folded_at(lexemes, index) != "pg_get_serial_sequence" or text_at(lexemes, index + 1) != "(":
             continue

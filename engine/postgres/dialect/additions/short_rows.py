@@ -1,4 +1,4 @@
-"""Gives a column list to an INSERT that has fewer values than its table has columns.
+"""This module gives a column list to an INSERT that has fewer values than its table has columns.
 
     INSERT INTO t VALUES (1, 'a')      INSERT INTO t ("id", "name") VALUES (1, 'a')
 
@@ -37,7 +37,7 @@ _UNLISTED = re.compile(
 
 
 def with_column_lists(context: Context, sql: str, translate: Callable[[str], str]) -> str:
-    """Return the statement with column lists added, or the same object if it needs none.
+    """Add a column list to each INSERT with fewer values than columns. Return the same object if there is none.
 
     `translate` translates a query whose columns must be counted.
     """
@@ -46,6 +46,7 @@ def with_column_lists(context: Context, sql: str, translate: Callable[[str], str
 
 
 def _edits(context: Context, sql: str, translate: Callable[[str], str]) -> Iterator[Edit]:
+    """Yield an edit that lists the leading columns for each INSERT with no column list and too few values."""
     starts = cache(lambda: {lexeme.start for lexeme in significant(sql)})
     for found in _UNLISTED.finditer(sql):
         if found.start() and found.start() not in starts():
@@ -62,7 +63,7 @@ def _edits(context: Context, sql: str, translate: Callable[[str], str]) -> Itera
 
 
 def _row_width(sql: str, start: int) -> int:
-    """Counts the values of the row that has been opened at `start`. The other rows may be too many to read."""
+    """Count the values of the row that has been opened at `start`. The other rows may be too many to read."""
     depth, count = 0, 1
     for lexeme in read_lexemes(sql, start):
         if lexeme.kind is Kind.SYMBOL:
@@ -74,7 +75,7 @@ def _row_width(sql: str, start: int) -> int:
 
 
 def _query_width(context: Context, sql: str, found: re.Match[str], translate: Callable[[str], str]) -> int:
-    """Counts the columns of an INSERT's query. Returns 0 if it is invalid, which running the statement reports."""
+    """Count the columns of an INSERT's query. Return 0 if it is invalid, which running the statement reports."""
     reader = Reader(sql[found.end() :])
     if reader.word(0) == "SELECT" and reader.word(2) != "ON":
         ends = (at for at in range(reader.end) if reader.depths[at] < 0 or _ends_query(reader, at))
@@ -91,11 +92,12 @@ def _query_width(context: Context, sql: str, found: re.Match[str], translate: Ca
 
 
 def _ends_query(reader: Reader, at: int) -> bool:
+    """Return whether the lexeme is a top-level FROM, ON or RETURNING, which ends an INSERT's select list."""
     return reader.depths[at] == 0 and reader.word(at) in ("FROM", "ON", "RETURNING")
 
 
 def _columns(context: Context, name: tuple[str, ...], count: int) -> list[str]:
-    """Returns the columns that an INSERT can fill, or none if `count` values are known to be enough."""
+    """Return the columns that an INSERT can fill, or none if the table is unknown or `count` values are enough."""
     if name[-1].lower() in context.temporaries and name[:-1] in ((), ("temp",), ("pg_temp",)):
         described = duck.rows(context.connections.gateway, f"DESCRIBE temp.{quote_identifier(name[-1])}")
         return [row[0] for row in described]

@@ -19,7 +19,7 @@ _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(?P<group>\((?!\?))", re.DOTALL)
 
 
 def patterns(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for calls of `substring` with a pattern."""
+    """Yield the edits that rewrite `substring` with a regular expression as `regexp_extract_all`."""
     for index, lexeme in enumerate(lexemes):
         if folded_at(lexemes, index) != "substring" or text_at(lexemes, index + 1) != "(":
             continue

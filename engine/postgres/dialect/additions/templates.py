@@ -71,7 +71,7 @@ class _Piece:
 
 
 def to_write(template: str) -> tuple[str, str] | None:
-    """Return the format for `to_char` and the function, if any, that fixes its case. None means unsupported."""
+    """Convert a `to_char` template to a `strftime` format and "upper", "lower" or "". None means unsupported."""
     pieces = _pieces(template, _FORMATS)
     if pieces is None:
         return None
@@ -82,7 +82,7 @@ def to_write(template: str) -> tuple[str, str] | None:
 
 
 def to_read(template: str) -> tuple[str, str] | None:
-    """Return the format for `to_date` or `to_timestamp`, and no function. None means unsupported.
+    """Convert a `to_date` or `to_timestamp` template to (`strptime` format, ""). None means unsupported.
 
     PostgreSQL and DuckDB interpret a missing or two-digit year differently.
     """
@@ -94,6 +94,7 @@ def to_read(template: str) -> tuple[str, str] | None:
 
 
 def _pieces(template: str, formats: dict[str, str]) -> list[_Piece] | None:
+    """Split a date template into fields and literal text with their `strftime` codes. None means unsupported."""
     pieces: list[_Piece] = []
     position = 0
     while position < len(template):

@@ -28,7 +28,7 @@ _TEMPORARY = "database_name = 'temp' AND NOT internal"
 
 
 def with_temporaries(text: str) -> str:
-    """Extend these two relations in a translated statement with the temporary tables."""
+    """Rewrite reads of `information_schema.tables` and `.columns` to include the session's temporary tables."""
     lexemes = significant(text)
     edits: list[Edit] = []
     for index in range(len(lexemes)):
@@ -44,7 +44,7 @@ def with_temporaries(text: str) -> str:
 
 @cache
 def _queries() -> dict[str, str]:
-    """Return the query for the extra rows of each relation."""
+    """Return the queries that list temporary tables for `information_schema.tables` and `.columns`, by name."""
     known = {one.oid: one for one in builtin_types()}
     reported = {kind.partition("(")[0]: known[pg_type(kind).oid] for kind in _TYPES}
     types = ", ".join(f"('{kind}', '{one.shown}', '{one.name}')" for kind, one in reported.items())

@@ -18,13 +18,13 @@ _KINDS = frozenset({"timestamptz", "timestamp"})
 
 
 def literal(lexeme: Lexeme) -> Edit | None:
-    """Return the edit for a timestamp string, or None if it needs none."""
+    """Return the edit that removes the blank before a timestamp string's UTC offset, or None if it has none."""
     found = ZONED.fullmatch(lexeme.text)
     return None if found is None else Edit(lexeme.start, lexeme.end, found[1] + found[2])
 
 
 def casts(lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edits for strings that are explicitly typed as timestamps."""
+    """Yield the edits that remove the blank before the UTC offset in strings that are typed as timestamps."""
     for index, lexeme in enumerate(lexemes):
         edit = literal(lexeme)
         kind = index + 2 if text_at(lexemes, index + 1) == "::" else index - 1

@@ -13,7 +13,10 @@ from .tables import table_named
 
 
 def with_referring_tables(context: Context, sql: str) -> str:
-    """Expand CASCADE, and remove ONLY, which has no effect without inheritance. Raises errors.Error."""
+    """Replace a TRUNCATE's CASCADE by the names of all referencing tables. Raises errors.Error.
+
+    ONLY is removed, since it has no effect without inheritance.
+    """
     words = Words(sql, "TRUNCATE [TABLE] name [, …] [RESTART IDENTITY] [CASCADE]")
     if not words.take("TRUNCATE"):
         return sql

@@ -110,6 +110,7 @@ def _names(gateway: Gateway) -> frozenset[str]:
 
 
 def _is_binary_or_nested(kind: str) -> bool:
+    """Return whether a DuckDB type is a BLOB, list, array, STRUCT or MAP."""
     return kind == "BLOB" or kind.endswith("]") or _is_document(kind)
 
 
@@ -144,6 +145,7 @@ def _needs_inferred_type(lexemes: list[Lexeme], index: int) -> bool:
 
 
 def _is_json(text: str | None) -> bool:
+    """Return whether a string parses as a JSON object. Arrays and scalars do not count."""
     try:
         return isinstance(json.loads(text or ""), dict)
     except ValueError:
@@ -192,7 +194,7 @@ def _of_insert(context: Context, sql: str, lexemes: list[Lexeme], first: int) ->
 
 
 def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
-    """Yield the edit for the literal in ALTER TABLE … ALTER … SET DEFAULT."""
+    """Yield the edit that converts the untyped literal of ALTER … SET DEFAULT for its column's type."""
     words = [lexeme.upper for lexeme in lexemes]
     at = next((at for at in range(len(words) - 2) if words[at : at + 2] == ["SET", "DEFAULT"]), None)
     start = next((at for at in range(2, len(words)) if words[at] not in ("IF", "EXISTS", "ONLY")), None)
@@ -208,6 +210,7 @@ def _of_default(context: Context, lexemes: list[Lexeme]) -> Iterator[Edit]:
 
 
 def _table(context: Context, name: tuple[str, ...]) -> Table | None:
+    """Look up a table, reading `public` as `main` unless that schema exists. Return None if it is missing."""
     *above, last = name
     is_home = (
         bool(above) and above[-1].lower() == PUBLIC_SCHEMA and not context.gateway.has_schema(PUBLIC_SCHEMA)

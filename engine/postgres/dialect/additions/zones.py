@@ -20,7 +20,10 @@ _YEARS = range(1970, 2038)
 
 
 def abbreviating(zone: str) -> tuple[str, str]:
-    """Return the prefix and suffix for a `strftime` call whose format has `ZONE`, in the session's `zone`."""
+    """Return the SQL prefix and suffix that make a `strftime` call show `zone` abbreviated, such as CET.
+
+    The call's format must contain `ZONE`.
+    """
     known = _abbreviations(zone)
     put_in = "".join(
         f", {quote_string(f'{_MARK}{zone}{offset}{_MARK}')}, {quote_string(name)})" for offset, name in known

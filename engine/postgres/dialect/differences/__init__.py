@@ -23,7 +23,7 @@ from .statement import Rule, Statement
 
 
 def _included(statement: Statement, index: int) -> Iterator[Edit]:
-    """Removes INCLUDE from a primary key or unique constraint. It only adds columns to PostgreSQL's index."""
+    """Remove INCLUDE from a primary key or unique constraint. It only adds columns to PostgreSQL's index."""
     lexemes = statement.lexemes
     if text_at(lexemes, index - 1) != ")" or text_at(lexemes, index + 1) != "(":
         return
@@ -83,7 +83,10 @@ def may_differ(sql: str) -> bool:
 
 
 def edits(sql: str) -> Iterator[Edit]:
-    """Yield the edits for a statement. Raises errors.Error for SQL that only PostgreSQL would reject."""
+    """Yield the edits that give a statement PostgreSQL's semantics and column names in DuckDB.
+
+    Raises errors.Error for SQL that only PostgreSQL would reject.
+    """
     kind = classify(sql).kind
     if kind in _OTHERS:
         return

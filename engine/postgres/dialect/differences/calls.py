@@ -101,6 +101,7 @@ def _by_words(statement: Statement, first: int, last: int) -> dict[str, tuple[in
 def _substring_by_pattern(
     statement: Statement, text: str, pattern: tuple[int, int], escape: tuple[int, int] | None
 ) -> str:
+    """Return SQL for a pattern's first group, or else its whole match. Raises NotSupportedError for a non-literal."""
     lexeme = statement.lexemes[pattern[0]]
     written = text_of(lexeme)
     escaping = "" if escape is None else text_of(statement.lexemes[escape[0]])
@@ -181,6 +182,7 @@ def _format(statement: Statement, index: int, spans: list[tuple[int, int]]) -> s
 
 
 def _formatted(value: str, kind: str, width: str) -> str:
+    """Return SQL that renders one `format()` argument as %s, %I or %L, padded to `width`."""
     text = f"CAST({value} AS VARCHAR)"
     if kind == "I":
         text = _identifier(text)
@@ -194,6 +196,7 @@ def _formatted(value: str, kind: str, width: str) -> str:
 
 
 def _identifier(text: str) -> str:
+    """Return SQL that quotes a string as an identifier where necessary, as %I does, and fails for NULL."""
     quoted = f"""'"' || replace({text}, '"', '""') || '"'"""
     reserved = "SELECT keyword_name FROM system.main.duckdb_keywords() WHERE keyword_category = 'reserved'"
     plain = f"regexp_full_match({text}, '{_PLAIN_NAME}') AND {text} NOT IN ({reserved})"

@@ -68,7 +68,10 @@ _NO_DIGITS = ".eE_xXbBoO"
 
 
 def cast(statement: Statement, index: int) -> Iterator[Edit]:
-    """Yield the edits for the cast whose `::` or AS is at `index`."""
+    """Yield the edits that give one cast PostgreSQL's semantics, such as strict integers and truncated strings.
+
+    The cast's `::` or AS is at `index`.
+    """
     lexemes = statement.lexemes
     is_operator = lexemes[index].text == "::"
     if index + 1 >= len(lexemes) or not (is_operator or is_cast(lexemes, index)):
@@ -95,6 +98,7 @@ def cast(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def _of_literal(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
+    """Validate a string literal cast to an integer, or rewrite one such as 'today' or 'yes' for a time or Boolean."""
     if name in _INTEGERS:
         _check_integer(operand, literal, _INTEGERS[name])
     word = literal.strip().lower()
@@ -105,6 +109,7 @@ def _of_literal(operand: Lexeme, literal: str, name: str) -> Iterator[Edit]:
 
 
 def _check_integer(operand: Lexeme, literal: str, kind: str) -> None:
+    """Raise DataError unless a string literal is an integer within the range of the type `kind`."""
     if _INTEGER.fullmatch(literal) is None:
         message, sqlstate = f'invalid input syntax for type {kind}: "{literal}"', "22P02"
     elif len(literal) > 100 or not -1 <= int(literal) >> (_BITS[kind] - 1) <= 0:
@@ -147,6 +152,7 @@ def _cut(lexemes: list[Lexeme], first: int, end: int, length: str, *, is_operato
 
 
 def _after_opening(lexemes: list[Lexeme], index: int) -> int:
+    """Return the index just after the opening parenthesis that encloses `index`, or `index` if there is none."""
     return enclosing(lexemes, index) + 1 or index
 
 

@@ -37,7 +37,7 @@ def names(statement: Statement) -> Iterator[Edit]:
 
 
 def quoted(statement: Statement) -> Iterator[Edit]:
-    """Quote column names such as `at`, which tools leave unquoted."""
+    """Quote the names that only DuckDB reserves, such as a column `at`, which tools leave unquoted."""
     lexemes = statement.lexemes
     places = [index for index, lexeme in enumerate(lexemes) if index and lexeme.upper in WORDS]
     starts = {edit.start for edit in quote_reserved_names(lexemes)} if places else set[int]()
@@ -50,7 +50,7 @@ def quoted(statement: Statement) -> Iterator[Edit]:
 
 
 def star(statement: Statement, index: int) -> Iterator[Edit]:
-    """Removes the schema from `schema.table.*`, which DuckDB cannot parse."""
+    """Remove the schema from `schema.table.*`, which DuckDB cannot parse."""
     lexemes = statement.lexemes
     if index >= 4 and lexemes[index - 1].text == lexemes[index - 3].text == ".":
         yield Edit(lexemes[index - 4].start, lexemes[index - 2].start, "")

@@ -67,6 +67,7 @@ def quantified(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def _as_list(statement: Statement, index: int, end: int) -> Iterator[Edit]:
+    """Yield the edits that turn `= ANY (ARRAY[…])` into IN (…), and `<> ALL (ARRAY[…])` into NOT IN (…)."""
     lexemes = statement.lexemes
     operator = {("=", "ANY"): " IN (", ("<>", "ALL"): " NOT IN ("}.get(
         (text_at(lexemes, index - 1), lexemes[index].upper)

@@ -22,7 +22,7 @@ _GROUP = re.compile(r"\\.|\[\^?\]?[^\]]*\]|(\((?!\?))", re.DOTALL)
 
 
 def like(statement: Statement, index: int) -> Iterator[Edit]:
-    """Yield the edits for the LIKE, ILIKE or equivalent operator at `index`."""
+    """Yield the edits that make backslash the default escape of a LIKE, ILIKE or `~~`, as in PostgreSQL."""
     lexemes, operator = statement.lexemes, statement.lexemes[index]
     follows = text_at(lexemes, index + 1)
     if text_at(lexemes, index - 1) in ("(", ",", "") or follows.upper() in ("", "ANY", "ALL", "SOME"):
@@ -41,7 +41,7 @@ def like(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def similar(statement: Statement, index: int) -> Iterator[Edit]:
-    """Yield the edit for the SIMILAR TO at `index`."""
+    """Yield the edit that converts a SIMILAR TO pattern to a regex. Raises NotSupportedError for a non-literal."""
     lexemes = statement.lexemes
     if not statement.is_followed_by(index, "TO"):
         return
@@ -58,6 +58,7 @@ def similar(statement: Statement, index: int) -> Iterator[Edit]:
 
 
 def _not_written(lexeme: Lexeme) -> NotSupportedError:
+    """Return the error for a SIMILAR TO pattern that is not a string literal."""
     return NotSupportedError(
         "the pattern of SIMILAR TO must be a string literal",
         position=lexeme.start + 1,

@@ -25,7 +25,7 @@ class Statement:
         self._rules = rules
 
     def edits(self, first: int = 0, last: int | None = None) -> Iterator[Edit]:
-        """Yield the edits for a range of lexemes, skipping spans that were already replaced."""
+        """Apply the translation rules to a range of lexemes and yield their edits, skipping replaced spans."""
         last = len(self.lexemes) if last is None else last
         replaced_until = 0
         for index in range(first, last):

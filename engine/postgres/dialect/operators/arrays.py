@@ -21,6 +21,7 @@ def as_array(operand: Operand, kind: str) -> Operand:
 
 
 def _array_type(call: Call) -> str:
+    """Return the DuckDB type of the call's first array operand."""
     return next(one.type or "" for one in call.operands if one.family is Family.ARRAY)
 
 
@@ -63,6 +64,7 @@ def subscript(call: Call) -> str:
 
 
 def _not_negative(call: Call, bound: Operand) -> Operand:
+    """Return an array subscript or slice bound with negative values clamped to 0."""
     if bound.literal is not None and bound.literal.isdecimal():
         return bound
     return bound.written(

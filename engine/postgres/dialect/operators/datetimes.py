@@ -39,7 +39,7 @@ _WITHIN_HOUR = "('hour', 'minute', 'second', 'milliseconds', 'microseconds')"
 
 
 def add(call: Call) -> str:
-    """Translate `+`."""
+    """Translate date and time `+`: an untyped literal is an interval, and days are added before hours."""
     left, right = (_typed_addend(one, other) for one, other in (call.operands, call.operands[::-1]))
     if left.type == "INTERVAL" and right.type == _ZONED:
         return _shifted(call, right, "+", left) or call.with_operands((left, right))
@@ -53,7 +53,7 @@ def _typed_addend(operand: Operand, other: Operand) -> Operand:
 
 
 def subtract(call: Call) -> str:
-    """Translate `-`. An untyped operand takes the type of the other one."""
+    """Translate date and time `-` with PostgreSQL's results. An untyped operand takes the other one's type."""
     left, right = call.operands
     if left.type == UNTYPED and (left.literal is not None or right.type != "INTERVAL"):
         left = left.cast(right.type or "")
@@ -74,7 +74,10 @@ def subtract(call: Call) -> str:
 
 
 def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> str | None:
-    """Apply months and days before hours, as PostgreSQL does. DuckDB's reverse order differs across DST changes."""
+    """Return SQL for timestamptz ± interval that applies months and days before hours, or None if not needed.
+
+    That is PostgreSQL's order. DuckDB's reverse order differs across DST changes.
+    """
     if timestamp.type != _ZONED or interval.type != "INTERVAL" or _ONE_UNIT.fullmatch(interval.literal or ""):
         return None
     days = "date_trunc('day', {1})"
@@ -85,7 +88,7 @@ def _shifted(call: Call, timestamp: Operand, sign: str, interval: Operand) -> st
 
 
 def scale(call: Call) -> str | None:
-    """Translate `*` and `/` of an interval and a number."""
+    """Translate `*` and `/` of an interval, so that division by zero fails. Return None if there is no interval."""
     left, right = (one.cast("DOUBLE") if one.is_untyped else one for one in call.operands)
     if "INTERVAL" not in (left.type, right.type):
         return None
@@ -97,7 +100,7 @@ def scale(call: Call) -> str | None:
 
 
 def at_time_zone(call: Call) -> str:
-    """Translate `AT TIME ZONE`."""
+    """Translate `AT TIME ZONE`, reading the zone as PostgreSQL does and an untyped value as a timestamptz."""
     timestamp, zone = call.operands
     return call.with_operands(
         (timestamp.cast(_ZONED) if timestamp.type == UNTYPED else timestamp, _zone(call, zone))
@@ -105,7 +108,7 @@ def at_time_zone(call: Call) -> str:
 
 
 def truncate(call: Call) -> str | None:
-    """Translate `date_trunc(field, timestamptz, zone)`."""
+    """Return SQL for `date_trunc(field, timestamptz, zone)` in that zone, or None if no zone is given."""
     if len(call.operands) != 3:
         return None
     field, timestamp, zone = call.operands

@@ -14,7 +14,10 @@ _EQUALITIES = frozenset({"=", "<>", "!=", "IN", "IS DISTINCT FROM", "IS NOT DIST
 
 
 def unify(call: Call) -> str:
-    """Translate a comparison, or an expression such as CASE whose operands share a type. Raises errors.Error."""
+    """Cast the untyped operands of a comparison, CASE or the like to its enum type, unless it tests equality.
+
+    Raises errors.Error, for example for a literal that is not a label.
+    """
     kind = next(one.type or "" for one in call.operands if one.family is Family.ENUM)
     _check(call, kind, (one.literal for one in call.operands if one.is_untyped))
     if (
@@ -34,7 +37,10 @@ def unify(call: Call) -> str:
 
 
 def quantified(call: Call) -> str | None:
-    """Translate `value < ANY (array)` and the like. Raises DataError."""
+    """Make `value < ANY (array)` and the like follow enum order, or return None if there is no enum.
+
+    Raises DataError for a literal that is not a label.
+    """
     if len(call.operands) != 2:
         return None
     value, array = call.operands
@@ -48,10 +54,12 @@ def quantified(call: Call) -> str | None:
 
 
 def _typed(operand: Operand, kind: str) -> Operand:
+    """Cast an untyped operand to the enum type `kind`. Return other operands unchanged."""
     return operand.cast(kind) if operand.is_untyped else operand
 
 
 def _check(call: Call, kind: str, literals: Iterable[str | None]) -> None:
+    """Raise DataError (22P02) if one of the literals is not a label of the enum type `kind`."""
     labels = [lexeme.string for lexeme in significant(kind) if lexeme.string is not None]
     for literal in literals:
         if literal is not None and literal not in labels:

@@ -1,4 +1,4 @@
-"""Converts SQL values to JSON as PostgreSQL does, in `to_json`, `json_build_object`, `json_agg` and their relatives.
+"""This module converts SQL values to JSON as PostgreSQL does, in `to_json`, `json_agg` and their relatives.
 
 DuckDB writes bytes with its own escapes, timestamps without ISO 8601's `T`, and NaN as invalid JSON. Such values are
 replaced, also inside arrays and rows, before DuckDB's function gets them.
@@ -15,7 +15,7 @@ _WITH_KEYS = ("_build_object()", "_object_agg()")
 
 
 def convert_arguments(call: Call) -> str:
-    """Returns the call with converted arguments."""
+    """Return a JSON-building call with its bytes, times, floats and rows converted to print as in PostgreSQL."""
     has_keys = call.operator.endswith(_WITH_KEYS)
     operands = [
         one.written(_argument(call, one, is_key=has_keys and at % 2 == 0) or one.sql)
@@ -25,7 +25,10 @@ def convert_arguments(call: Call) -> str:
 
 
 def convert_aggregated(call: Call) -> str | None:
-    """Returns `json_agg` with the conversion after the aggregate, whose DISTINCT and ORDER BY need the values."""
+    """Return SQL for `json_agg` with PostgreSQL's value formats, or None if the values need no conversion.
+
+    The conversion follows the aggregate, whose DISTINCT and ORDER BY need the original values.
+    """
     if len(call.operands) != 1 or call.operands[0].type in (None, UNTYPED, UNKNOWN):
         return None
     text = call.with_operands(call.operands)
@@ -35,6 +38,7 @@ def convert_aggregated(call: Call) -> str | None:
 
 
 def _argument(call: Call, operand: Operand, *, is_key: bool) -> str | None:
+    """Return SQL that gives one JSON key or value PostgreSQL's format, or None to leave it unchanged."""
     if operand.type is None or operand.type in (UNTYPED, UNKNOWN):
         return None
     if is_key and operand.type in ("DOUBLE", "FLOAT"):
@@ -43,7 +47,7 @@ def _argument(call: Call, operand: Operand, *, is_key: bool) -> str | None:
 
 
 def _converted(call: Call, value: str, kind: Type, depth: int) -> str | None:
-    """Returns SQL for a value that DuckDB writes as PostgreSQL writes `value`, or None if `value` is one."""
+    """Return SQL that converts a value, recursively, to print in JSON as in PostgreSQL, or None if it already does."""
     name = f"__json{depth}"
     if kind.name in ("LIST", "ARRAY") and not call.is_stored:
         element = _converted(call, name, kind.parts[0], depth + 1)
@@ -63,7 +67,10 @@ def _converted(call: Call, value: str, kind: Type, depth: int) -> str | None:
 
 
 def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
-    """Return SQL for a row with converted fields, or None. Anonymous fields are named f1, f2 and so on."""
+    """Return SQL for a row whose fields print in JSON as in PostgreSQL, or None if nothing changes.
+
+    Anonymous fields are named f1, f2 and so on.
+    """
     numbers = range(1, len(kind.parts) + 1)
     names = kind.names or [f"f{number}" for number in numbers]
     fields = [f"{row}.{quote_identifier(one)}" for one in kind.names] or [f"{row}[{one}]" for one in numbers]
@@ -77,6 +84,7 @@ def _row(call: Call, row: str, kind: Type, depth: int) -> str | None:
 
 
 def _iso_8601(value: str, kind: str) -> str:
+    """Return SQL that prints a date or timestamp as PostgreSQL's JSON does, with `T` and an offset such as +02:00."""
     text = substituted(f"CAST({value} AS VARCHAR)", " [(]BC[)](.*)", r"\1 BC")
     if kind != "DATE":
         text = substituted(text, " ([0-9])", r"T\1")

@@ -40,6 +40,7 @@ def _document(operand: Operand) -> Operand:
 
 
 def _is_document(operand: Operand) -> bool:
+    """Return whether an operand may be JSON: it has that type, is untyped, or has an unknown type."""
     return operand.family is Family.JSON or operand.is_untyped or operand.type == UNKNOWN
 
 
@@ -68,7 +69,7 @@ def json_as_text(call: Call, operand: Operand) -> str:
 
 
 def extract(call: Call) -> Operand | None:
-    """Translate `->`, `->>`, `#>` and `#>>`."""
+    """Translate JSON extraction by `->`, `->>`, `#>` or `#>>`. Return None if the left operand cannot be JSON."""
     document, key = call.operands
     if not _is_document(document):
         return None
@@ -82,7 +83,7 @@ def extract(call: Call) -> Operand | None:
 
 
 def subscript(call: Call) -> Operand | None:
-    """Translate `document[key]`."""
+    """Translate `document[key]` into a JSON extraction. Return None for a slice or an operand that is not JSON."""
     document, *keys = call.operands
     if document.family is not Family.JSON or call.detail != "[]" or len(keys) != 1:
         return None
@@ -92,6 +93,7 @@ def subscript(call: Call) -> Operand | None:
 
 
 def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool) -> Operand:
+    """Return the operand that reads `step` from a document, as JSON or text, chained onto earlier extractions."""
     inner = document.extraction or Extraction((_document(document),), str)
     count = len(inner.inputs)
     whole = Extraction(
@@ -116,6 +118,7 @@ def _extracted(call: Call, document: Operand, step: Extraction, *, as_text: bool
 
 
 def _by_key(key: Operand) -> Extraction:
+    """Return an extraction of a JSON object's member, escaping the key so that it is not read as a path."""
     if key.literal is None:
         escaped = r"""regexp_replace({0}, '["\\]'::VARCHAR, '\\\0'::VARCHAR, 'g')"""
         path = f"""if({{0}} = '', '/', '$."' || {escaped} || '"')"""
@@ -152,6 +155,7 @@ def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
 
 
 def _by_path(path: Operand) -> Extraction:
+    """Return an extraction that follows an array of JSON keys and indexes, as `#>` does."""
     def write(document: str, steps: str) -> str:
         return bind(f"json_array({document})", "__root", f"(__root -> {_pointer(steps, is_strict=False)})")
 
@@ -163,6 +167,7 @@ def _by_path(path: Operand) -> Extraction:
 
 
 def _escaped(key: str) -> str:
+    """Return SQL that escapes `~` and `/` in a key, for use in a JSON pointer."""
     return f"replace(replace({key}, '~', '~0'), '/', '~1')"
 
 
@@ -187,11 +192,12 @@ def _tested(call: Call, operands: Sequence[Operand], write: Callable[..., str]) 
 
 
 def _strict(write: Callable[..., str]) -> Callable[..., str]:
+    """Wrap an SQL builder so that its expression is NULL if any input is NULL."""
     return lambda *names: f"if({' OR '.join(f'{name} IS NULL' for name in names)}, NULL, {write(*names)})"
 
 
 def has_key(call: Call) -> Operand | None:
-    """Translate `?`, `?|` and `?&`."""
+    """Translate `?`, `?|` and `?&`, which test for one, any or all keys. Return None if the operand is not JSON."""
     document, keys = call.operands
     if document.family is not Family.JSON:
         return None
@@ -203,7 +209,7 @@ def has_key(call: Call) -> Operand | None:
 
 
 def contains(call: Call) -> Operand:
-    """Translate `@>` and `<@`."""
+    """Translate the `jsonb` containment tests `@>` and `<@`, specializing the SQL if one side is a known value."""
     known = [_known(one) for one in call.operands][:: 1 if call.operator == "@>" else -1]
 
     def write(*names: str) -> str:
@@ -227,7 +233,7 @@ def _known(operand: Operand) -> list[Any]:
 
 
 def compare(call: Call) -> Operand | str | None:
-    """Translate comparisons, IN and IS DISTINCT FROM."""
+    """Make a comparison, IN or IS DISTINCT FROM compare `jsonb` by value. Return None unless all may be JSON."""
     if not all(map(_is_document, call.operands)):
         return None
     value, *others = call.operands
@@ -268,11 +274,12 @@ def _changed(
 
 
 def _elements(value: str) -> str:
+    """Return SQL for the list of a JSON array's elements. Any other value gives a one-element list."""
     return f"if(json_type({value}) = 'ARRAY', json_extract({value}, '$[*]'), [{value}])"
 
 
 def concatenate(call: Call) -> Operand | None:
-    """Translate `||`, or return None unless both operands are documents."""
+    """Translate `||` to merge two JSON objects, or else join as arrays. Return None unless both are documents."""
     if not all(one.family is Family.JSON or one.type == UNTYPED for one in call.operands):
         return None
     is_jsonb = any(one.declared == "jsonb" for one in call.operands)
@@ -290,7 +297,7 @@ def concatenate(call: Call) -> Operand | None:
 
 
 def delete(call: Call) -> Operand | None:
-    """Translate `-` with a key, an array of keys or an index."""
+    """Translate `jsonb - x`, which removes a key, several keys or an index. Return None for other types."""
     document, key = call.operands
     if document.family is not Family.JSON:
         return None
@@ -323,7 +330,7 @@ def _at_path(document: str, steps: str, verb: str, change: str) -> str:
 
 
 def delete_path(call: Call) -> Operand | None:
-    """Translate `#-`."""
+    """Translate `#-`, which removes the value at a path. Return None if the left operand cannot be JSON."""
     document, path = call.operands
     if not _is_document(document):
         return None

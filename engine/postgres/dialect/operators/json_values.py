@@ -80,6 +80,7 @@ def contains(whole: str, part: str) -> str:
 
 
 def _has_known(whole: str, part: Any, level: int) -> str:
+    """Return SQL that tests recursively whether the JSON expression `whole` contains the Python value `part`."""
     if isinstance(part, dict):
         inner = [_has_known(_member(whole, key), value, level) for key, value in part.items()]
         return f"({' AND '.join([_is(whole, 'OBJECT'), *inner])})"
@@ -91,6 +92,7 @@ def _has_known(whole: str, part: Any, level: int) -> str:
 
 
 def _known_has(whole: Any, part: str, level: int) -> str:
+    """Return SQL that tests recursively whether the Python value `whole` contains the JSON expression `part`."""
     if isinstance(whole, dict):
         names = f"list_has_all(CAST([{', '.join(map(quote_string, whole))}] AS VARCHAR[]), json_keys({part}))"
         inner = [
@@ -106,6 +108,7 @@ def _known_has(whole: Any, part: str, level: int) -> str:
 
 
 def _has(whole: str, part: str, depth: int) -> str:
+    """Return SQL that tests containment of two JSON expressions to `depth` levels, and fails if deeper ones matter."""
     ours, theirs = f"jsonb_w{depth}", f"jsonb_p{depth}"
     if depth:
         below = _has(f"{ours}[2]", f"{theirs}[2]", depth - 1)
@@ -120,6 +123,7 @@ def _has(whole: str, part: str, depth: int) -> str:
 
 
 def _equals(value: str, scalar: Any) -> str:
+    """Return SQL that tests whether a JSON value equals a Python scalar in both type and value."""
     text = f"json_extract_string({value}, '$')"
     if scalar is None:
         return _is(value, "NULL")
@@ -132,10 +136,12 @@ def _equals(value: str, scalar: Any) -> str:
 
 
 def _is(value: str, kind: str) -> str:
+    """Return SQL that tests whether a value has the JSON type `kind`, such as ARRAY."""
     return f"json_type({value}) = '{kind}'"
 
 
 def _rank(value: str) -> str:
+    """Return SQL for the rank of a value's type in `jsonb` order: null, string, number, Boolean, array, object."""
     return f"CASE json_type({value}) {_RANKS} ELSE 2 END"
 
 
@@ -155,4 +161,5 @@ def _children(value: str) -> str:
 
 
 def _count(values: str, name: str, condition: str) -> str:
+    """Return SQL that counts the list elements that meet `condition`, in which the element is called `name`."""
     return f"len(list_filter({values}, lambda {name}: {condition}))"

@@ -18,7 +18,7 @@ _TEMPLATE = re.compile(
 
 
 def to_char(call: Call) -> str | None:
-    """Translate a call with a supported number template, or return None."""
+    """Return SQL that formats a number by a `to_char` template such as '9,999.00', or None if it is unsupported."""
     found = _TEMPLATE.fullmatch(call.operands[1].literal or "") if len(call.operands) == 2 else None
     if found is None or (found["plus"] and found["minus"]):
         return None

@@ -57,7 +57,7 @@ _HINTS = {
 
 
 def probe(operands: Iterable[tuple[int, str]]) -> str:
-    """Return the probe expression for the numbered operands."""
+    """Return a call that fails to bind on purpose, with an error that names the types of the numbered operands."""
     fields = ", ".join(f"{_FIELD}{number} := ({sql})" for number, sql in operands)
     return f"{_FUNCTION}(struct_pack({fields}))"
 
@@ -107,6 +107,7 @@ def _as_query(sql: str) -> str:
 
 
 def _probes(reader: Reader) -> str:
+    """Return a SELECT, without FROM, of all the type probes in a DDL statement."""
     starts = [
         at
         for at in range(reader.end - 4)
@@ -144,12 +145,12 @@ class Shape:
 
 
 def _shapes(_gateway: Gateway) -> BoundedCache[Hashable, Shape]:
-    """A database caches the operand types of statements by their shape."""
+    """Create a database's cache of operand types, keyed by statement shape."""
     return BoundedCache(_SHAPES)
 
 
 def shape_of(context: Context, sql: str, types: Mapping[str, str]) -> Shape:
-    """Return the cached or a new shape for a statement whose parameters have these types."""
+    """Return the cached operand types for statements that differ from `sql` only in literals, or an empty `Shape`."""
     if len(sql) > _LONGEST_TEXT or _may_name_session_objects(context, sql) or _TYPED_BY_STRING.search(sql):
         return Shape(lambda _: None)
     found = fingerprint(sql)
@@ -184,11 +185,13 @@ class Names:
 
     @cached_property
     def _catalog(self) -> Catalog:
+        """Return the catalog, after waiting until this node has the schema that the session must see."""
         catch_up(self._context)
         return self._context.gateway.catalog
 
     @cached_property
     def _tables(self) -> list[Table]:
+        """Return the catalog's tables whose names occur anywhere in the statement."""
         return [table for table in self._catalog.listed_tables() if table.name.lower() in self._named]
 
     @cached_property
@@ -236,6 +239,7 @@ class Names:
 
     @cached_property
     def _aliases(self) -> tuple[set[str], set[str]]:
+        """Return the statement's possible column aliases, and its possible subquery and CTE names."""
         return self._expressions.aliases()
 
     @cached_property
@@ -255,7 +259,10 @@ class Names:
 
     @cached_property
     def _columns(self) -> dict[tuple[str, str], list[tuple[Column, bool]]]:
-        """Return the columns by each possible qualifier, including the empty one, and name."""
+        """Map (qualifier, name) to the table columns that it may mean, each with whether it is in a key.
+
+        The qualifier is a table name, a possible alias, or empty.
+        """
         found: dict[tuple[str, str], list[tuple[Column, bool]]] = {}
         words = [word for word in self._names if word != "as"]
         for table in self._tables:

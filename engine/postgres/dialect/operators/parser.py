@@ -121,6 +121,7 @@ class Expressions:
         return columns, queries
 
     def _ends_operand(self, index: int) -> bool:
+        """Return whether a lexeme can be the last of an operand: a name, a value, a closing bracket or END."""
         word = self.word(index)
         is_symbol = index < 0 or self.lexemes[index].kind is Kind.SYMBOL
         return word in (")", "]", "END") or not (is_symbol or word in _KEYWORDS or word in _QUERIES)
@@ -137,6 +138,7 @@ class Expressions:
         }.intersection(self.words)
 
     def _read_groups(self) -> None:
+        """Parse the contents of every bracket pair and CASE, innermost first, and record each lexeme's query block."""
         opened: list[tuple[int, int]] = []
         block = 0
         for index, word in enumerate(self.words):
@@ -177,6 +179,10 @@ class Expressions:
         detail: str = "",
         others: list[Node] | None = None,
     ) -> Node:
+        """Create an expression node, append it to `nodes` and return it.
+
+        `others` are children that are not operands.
+        """
         children = sorted([*operands, *others], key=lambda one: one.first) if others else operands
         self.nodes.append(Node(operator, first, last, operands, children, detail))
         return self.nodes[-1]
@@ -220,6 +226,10 @@ class Expressions:
         return "", index
 
     def _binary(self, left: Node, operator: str, start: int, end: int) -> Node | None:
+        """Parse the right side of an operator, IN, ANY or BETWEEN.
+
+        Return the whole expression, or None if it has none.
+        """
         if self.word(start) in ("ANY", "SOME", "ALL") or operator == "IN":
             opening = start + (operator != "IN")
             if opening not in self._groups or self.word(left.first - 2) == "POSITION":
@@ -254,6 +264,7 @@ class Expressions:
         return node if node is None or first == index else self._node("SIGN", first, node.last, [node])
 
     def _postfix(self, node: Node) -> Node | None:
+        """Extend an operand by the cast, subscript, field access or COLLATE after it. Return None if none follows."""
         at, word = node.last, self.words[node.last]
         if word == "::" and at + 1 < len(self.words):
             last = min(end_of_type(self.lexemes, at + 1), len(self.words))
@@ -268,6 +279,7 @@ class Expressions:
         return None
 
     def _primary(self, index: int) -> Node | None:
+        """Parse the value, name, call, CASE or bracketed expression at `index`, or return None if none starts there."""
         word, kind = self.words[index], self.lexemes[index].kind
         if word == "CASE" and index in self._groups:
             return self._case(index)
@@ -304,6 +316,7 @@ class Expressions:
         return self._node("LITERAL", index, last, [value], " ".join(self.words[index:at]))
 
     def _list(self, operator: str, first: int, opening: int) -> Node:
+        """Return the node for brackets and their items: an array, a row, a parenthesized expression or a subquery."""
         items, others = self._items(opening)
         if operator == "()" and len(items) != 1:
             operator = "ROW" if items else ""
@@ -317,7 +330,7 @@ class Expressions:
         return self._parts(inner, [opening, *self._separators(opening, (",",)), closing]), []
 
     def _aggregated(self, opening: int) -> tuple[list[Node], list[Node]]:
-        """Returns the arguments of an aggregate without DISTINCT, and the expressions of its ORDER BY."""
+        """Return an aggregate's arguments, skipping DISTINCT or ALL, and the expressions of its ORDER BY."""
         closing, inner = self._groups[opening]
         start = opening + (self.word(opening + 1) in ("DISTINCT", "ALL"))
         end = min(self._separators(opening, ("ORDER",)), default=closing)
@@ -357,6 +370,7 @@ class Expressions:
         return self._node("CASE", index, closing + 1, values, others=others)
 
     def _call(self, first: int, opening: int) -> Node:
+        """Parse a CAST, or a function call with its FILTER, OVER and WITHIN GROUP clauses."""
         closing, inner = self._groups[opening]
         name = self.lexemes[opening - 1].identifier.lower()
         if name == "cast" and (at := self._separators(opening, ("AS",))):
@@ -387,7 +401,7 @@ def number_class(text: str) -> str:
 
 
 def _without_signs(lexeme: Lexeme) -> list[Lexeme]:
-    """Splits `<-` into `<` and `-`, as PostgreSQL does."""
+    """Split trailing signs off an operator, as PostgreSQL does: `<-` becomes `<` and `-`."""
     text = lexeme.text
     if lexeme.kind is not Kind.SYMBOL or text[-1] not in "+-" or not _KEEP_SIGN.isdisjoint(text):
         return [lexeme]

@@ -157,7 +157,8 @@ class _Statement:
         self.has_rules = False
 
     def pending(self) -> list[str]:
-        """Return the keys of the operands whose types are still needed."""
+        """Translate the statement with the types known so far, and return the keys of the operands that still need one.
+        """
         self._written = self._rewritten(None, with_nulls=False)
         return list(dict.fromkeys(self.probed))
 
@@ -170,6 +171,10 @@ class _Statement:
         return self._rewritten("", with_nulls=False) if self.probed or self._with_nulls else self._written
 
     def _rewritten(self, only: str | None, *, with_nulls: bool) -> str:
+        """Translate all expressions bottom-up and return the statement's text, with probes for missing types.
+
+        `only` limits probing to one key: None probes all, and "" none. `with_nulls` replaces parameters by NULLs.
+        """
         self._only, self._with_nulls = only, with_nulls
         self._done, self._changed, self.probed = {}, set(), []
         for node in self._expressions.nodes:
@@ -193,10 +198,12 @@ class _Statement:
         return "".join(pieces) + sql[start:end]
 
     def _with_operands(self, node: Node, operands: Sequence[Operand]) -> str:
+        """Return a node's text with `operands` in place of its own, and its other children translated."""
         others = dict(zip(node.operands, operands, strict=False))
         return self._spliced(*self._expressions.span(node), node.children, others)
 
     def _translated(self, node: Node) -> Operand:
+        """Translate one node whose children are done, by a rule if one applies, and record whether it changed."""
         operands = tuple(self._done[one] for one in node.operands)
         plain = self._as_written(node, operands)
         has_rules = node.operator in RULES and not self._is_macro(node.operator)
@@ -222,6 +229,7 @@ class _Statement:
         return replace(value, extraction=None) if len(spellings) > 1 else value
 
     def _unqualified(self, node: Node) -> tuple[str, ...]:
+        """Return an expression's lowercase tokens without qualifiers, so that `t.a` and `a` compare equal."""
         expressions = self._expressions
         kept = (
             at
@@ -261,6 +269,7 @@ class _Statement:
         return whole
 
     def _value(self, node: Node) -> Operand:
+        """Return the operand for a literal or parameter. While probing, a parameter becomes a NULL of its type."""
         lexeme = self._expressions.lexemes[node.first]
         if lexeme.kind is Kind.NUMBER:
             return Operand(
@@ -284,6 +293,7 @@ class _Statement:
         )
 
     def _by_rules(self, node: Node, operands: tuple[Operand, ...]) -> Operand | str | None:
+        """Return the first matching rule's translation, a probe if operand types are missing, or None for no change."""
         expressions = self._expressions
         call = Call(
             node.operator,
@@ -316,6 +326,8 @@ class _Statement:
         return None
 
     def _may_apply(self, rule: Rule, call: Call) -> bool:
+        """Return whether a rule could match a call, judging by the dialect, its condition and the types known so far.
+        """
         if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
             return False
         is_seen = any(one.family in rule.families for one in call.operands)
@@ -323,6 +335,7 @@ class _Statement:
         return not rule.families or is_seen or (is_open and not self.names.families.isdisjoint(rule.families))
 
     def _typed(self, node: Node) -> Operand:
+        """Return a node's operand with its probed type. The type stays None if this pass must probe it."""
         operand = self._done[node]
         if operand.type is not None:
             return operand
@@ -332,6 +345,7 @@ class _Statement:
         return replace(operand, type=kind, declared=operand.declared if kind == "VARCHAR" else "")
 
     def _words(self, node: Node) -> tuple[str, ...]:
+        """Return the tokens of an expression, with bare words in uppercase."""
         return tuple(self._expressions.words[node.first : node.last])
 
     def _key(self, node: Node) -> str:
@@ -342,6 +356,7 @@ class _Statement:
         return " ".join((str(self._expressions.blocks[node.first]), *shape))
 
     def _shape_at(self, index: int) -> str:
+        """Return a lexeme as it appears in a cache key, with a literal or parameter reduced to its type."""
         lexeme = self._expressions.lexemes[index]
         if lexeme.kind is not Kind.PARAMETER:
             return self._expressions.shape[index]

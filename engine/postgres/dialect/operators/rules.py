@@ -55,6 +55,7 @@ def _cast_extracted(call: Call) -> Operand | str | None:
 
 
 def _unformatted(call: Call) -> str:
+    """Return the call with its extracted JSON operand left in DuckDB's cheaper formatting."""
     return call.with_operands([json_operators.unformatted(call.operands[0])])
 
 
@@ -80,22 +81,27 @@ def _cast_numeric_parameter(call: Call) -> str | None:
 
 
 def _has_open_parameter(call: Call) -> bool:
+    """Return whether a call is in DML and has an untyped parameter as an operand."""
     return call.is_write and any(one.type == UNTYPED and one.has_parameter for one in call.operands)
 
 
 def _has_untyped(call: Call) -> bool:
+    """Return whether an operand is a string literal or parameter that takes its type from the context."""
     return any(one.is_untyped and (one.literal is not None or one.has_parameter) for one in call.operands)
 
 
 def _has_no_number(call: Call) -> bool:
+    """Return whether no operand is already known to be an INTEGER or DECIMAL, as number literals are."""
     return not any(one.type in ("INTEGER", "DECIMAL") for one in call.operands)
 
 
 def _may_be_negative(call: Call) -> bool:
+    """Return whether any subscript is something other than an unsigned integer literal."""
     return not all(one.type == "INTEGER" and one.sql.isdecimal() for one in call.operands[1:])
 
 
 def _is_declared(name: str) -> Callable[[Call], bool]:
+    """Return a predicate that tests whether a call has an operand declared as the PostgreSQL type `name`."""
     return lambda call: any(one.declared.startswith(name) for one in call.operands)
 
 
@@ -108,6 +114,7 @@ def _orders_literal(call: Call) -> bool:
 
 
 def _has_extraction(call: Call) -> bool:
+    """Return whether any operand is a value read from a JSON document, as by `->`."""
     return any(one.extraction is not None for one in call.operands)
 
 

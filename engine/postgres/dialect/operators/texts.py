@@ -54,6 +54,7 @@ def as_text(call: Call, operand: Operand) -> Operand:
 
 
 def _float_text(text: str) -> str:
+    """Return SQL that respells a float's text as PostgreSQL does: no `.0`, and `Infinity` and `NaN`."""
     return f"replace(replace({substituted(text, '[.]0$', '')}, 'inf', 'Infinity'), 'nan', 'NaN')"
 
 
@@ -64,6 +65,7 @@ def _interval_text(text: str) -> str:
 
 
 def _array_text(call: Call, array: Operand) -> str:
+    """Return SQL that prints a list in PostgreSQL's array format, such as `{a,"b c",NULL}`."""
     element = Operand("__element", re.sub(r"\[\d*\]$", "", array.type or ""), is_simple=True)
     text = as_text(call, element).sql
     if element.type == "BOOLEAN":
@@ -83,13 +85,13 @@ def is_cast_to_text(detail: str) -> bool:
 
 
 def cast(call: Call) -> Operand | None:
-    """Translate a cast to text."""
+    """Translate a cast to text so that the value prints as in PostgreSQL, or return None to keep DuckDB's cast."""
     text = as_text(call, call.operands[0])
     return None if text is call.operands[0] else text
 
 
 def concatenate(call: Call) -> Operand | str:
-    """Translate `||` of strings or of bytes."""
+    """Translate `||`: bytes stay bytes, and other operands are converted to text as in PostgreSQL."""
     if all(one.family is Family.BYTEA or one.is_untyped for one in call.operands):
         is_bytes = any(one.family is Family.BYTEA for one in call.operands)
         operands = [one.cast("bytea") if is_bytes and one.is_untyped else one for one in call.operands]
@@ -115,6 +117,7 @@ def compare_padded(call: Call) -> str:
 
 
 def _length(operand: Operand) -> int:
+    """Return the n of an operand declared as `char(n)`, or 0 if it has no declared length."""
     return int(re.sub(r"\D", "", operand.declared) or 0)
 
 
@@ -127,7 +130,7 @@ def compare_extracted(call: Call) -> str:
 
 
 def match(call: Call) -> str:
-    """Translate LIKE, `~` and their variants. A `char(n)` is matched with its padding."""
+    """Translate LIKE, `~` and their variants: pad a `char(n)`, and convert a regular expression for RE2."""
     text, pattern = call.operands
     if text.family is Family.CHAR and _length(text):
         text = text.written(f"rpad({text.sql}, {_length(text)}, ' ')")
@@ -149,7 +152,7 @@ def _regex(pattern: Operand) -> Operand:
 
 
 def length(call: Call) -> str | None:
-    """Translate `length` of `bytea` and of `char(n)`."""
+    """Translate `length` to count the bytes of a `bytea`, or a `char(n)` without its trailing blanks."""
     if len(call.operands) != 1:
         return None
     (value,) = call.operands
