@@ -188,8 +188,10 @@ def certificate_hash(certificate: Path) -> bytes | None:
 
 
 def _failed(user: str) -> OperationalError:
+    """Return the error for a wrong password or an unknown user (28P01)."""
     return OperationalError(f'password authentication failed for user "{user}"', sqlstate="28P01")
 
 
 def _violation(message: str) -> OperationalError:
+    """Return a protocol violation error (08P01) with this message."""
     return OperationalError(message, sqlstate="08P01")

@@ -132,6 +132,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._end(OperationalError(LOST, sqlstate="57P01"))
 
     def _finish_login(self) -> None:
+        """Mark the client as logged in and stop its timeout. Disconnect it if its user was revoked."""
         self._stop_timer()
         self._is_logged_in = True
         self.terminate_if_revoked()  # The user may have been dropped during authentication.
@@ -405,6 +406,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._working = False
 
     def _continue_in_worker(self, rest: Callable[[], None]) -> None:
+        """Move the blocking remainder of an event loop task to a worker, which then handles the inbox."""
         self.server.workers.start(partial(self._work, rest))
 
     def _lend_socket(self) -> None:
@@ -434,7 +436,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             transport.resume_reading() if wanted else transport.pause_reading()
 
     def _read_directly(self) -> bool:
-        """Wait briefly for input, and return False if the worker has nothing left to do. Raises ConnectionLost."""
+        """Read the socket briefly and handle any input; False if no work is left. Raises ConnectionLost."""
         with self._changed:
             if not self._is_owned or self._inbox:
                 return True
@@ -505,6 +507,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self._clean_up()
 
     def _give_up(self) -> None:
+        """Mark the connection as lost, discard its queued messages and close it."""
         with self._changed:
             self.lost = True
             self._inbox.clear()
@@ -572,11 +575,13 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self.server.loop.call_soon_threadsafe(self._pause_or_resume)
 
     def _write(self, data: bytes) -> None:
+        """Write bytes to the transport and count them, unless it is closing. Runs in the event loop."""
         if self.transport is not None and not self.transport.is_closing():
             self.transport.write(data)
             self.listening.sent_bytes += len(data)
 
     def _write_handed(self, pieces: list[Piece], size: int) -> None:
+        """Write a worker's output in the event loop, and wake the worker if backpressure has blocked it."""
         if self.transport is not None and not self.transport.is_closing():
             self.transport.writelines(pieces)
             self.listening.sent_bytes += size
@@ -589,6 +594,7 @@ class Connection(asyncio.Protocol, WireProtocol[M]):
             self.transport.close()
 
     def _stop_timer(self) -> None:
+        """Cancel the pending login or close timeout, if any."""
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None

@@ -160,6 +160,7 @@ class Databases:
         return known
 
     def _opened(self, name: str) -> Database:
+        """Return an additional database by name, opening it on first use. Raises if it does not exist."""
         name = self._known(name)
         if name.lower() not in self._open and self._path is not None:
             database = self.main.open_beside(name, _directory(self._path, name))
@@ -167,6 +168,7 @@ class Databases:
         return self._open[name.lower()]
 
     def _create_database(self, path: Path | None, name: str, owner: str) -> Database:
+        """Open a new or copied database at `path` (None for in memory), set its owner and return it."""
         database = self.main.open_beside(name, path)
         try:
             database.gateway.access.change(lambda access: access.with_owner(THE_DATABASE, owner))
@@ -176,6 +178,7 @@ class Databases:
         return database
 
     def _make_files(self, parent: Path, name: str, owner: str, template: str | None) -> None:
+        """Create a database's directory, empty or copied from a template, and rename it into place."""
         path = _directory(parent, name)
         try:
             with _files(f'cannot create "{path}"'):
@@ -224,9 +227,11 @@ class Databases:
         served.close()
 
     def _clients(self, served: Database) -> list[Connection[Any]]:
+        """Return the client connections that are attached to a database."""
         return [one for one in self._connections() if one.served is served]
 
     def _sync(self) -> None:
+        """Make a create or drop durable by an fsync of the `databases` directory, if there is one."""
         if self._path is not None:
             with _files(f'cannot fsync "{self._path}"'):
                 sync_directory(self._path)
@@ -239,15 +244,18 @@ def _sessions_of_clients(database: Database) -> int:
 
 
 def _directory(parent: Path, name: str) -> Path:
+    """Return a database's directory, whose name is percent-encoded, including its dots."""
     return parent / quote(name, safe="").replace(".", "%2E")
 
 
 def _temporary_path(path: Path) -> Path:
+    """Return the `.aside` path under which a database directory is built or deleted."""
     return path.with_name(path.name + _ASIDE)
 
 
 @contextmanager
 def _files(what: str) -> Iterator[None]:
+    """Convert an OSError in the block to a database error whose message begins with `what`."""
     try:
         yield
     except OSError as error:

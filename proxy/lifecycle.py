@@ -133,6 +133,7 @@ async def _serve(
     *,
     warms_up: bool,
 ) -> None:
+    """Create the server, open and announce its listeners, wait for a stop request, and shut it down."""
     from duckraft.engine.access.login import check_exposure
 
     from .authentication import certificate_hash
@@ -193,7 +194,7 @@ async def _serve(
 
 
 def _warm_up(database: Database, *, for_postgres: bool = False) -> None:
-    """Load what the first statements would wait for."""
+    """Run a trivial query, and optionally build the PostgreSQL catalog, so that first statements are fast."""
     with suppress(Error), database.session() as session:
         session.execute("SELECT 1").close()
     if for_postgres:
@@ -209,6 +210,7 @@ def _make_catalog(database: Database) -> None:
 
 
 def _tls(options: ClientOptions) -> ssl.SSLContext | None:
+    """Build the server's TLS context, or return None without TLS. Raises if the options are incomplete."""
     from .tls import server_context
 
     if options.certificate is not None and options.key is not None:
@@ -219,6 +221,7 @@ def _tls(options: ClientOptions) -> ssl.SSLContext | None:
 
 
 def _note_certificates(database: Database, options: ClientOptions) -> None:
+    """Record the server and client CA certificates in the gateway, for monitoring."""
     if options.certificate is not None:
         from .tls import certificates_in
 
@@ -246,6 +249,7 @@ def _stop(server: Server) -> None:
 
 
 def _on_signals(loop: asyncio.AbstractEventLoop, stop: Callable[[], None]) -> None:
+    """Make the event loop call `stop` on SIGTERM and SIGINT."""
     for number in _STOPPING:
         loop.add_signal_handler(number, stop)
 

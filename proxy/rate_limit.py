@@ -29,6 +29,7 @@ _NAME_CHARACTERS = 64
 
 @dataclass(slots=True)
 class _Failures:
+    """A `_Failures` has the number of failed logins under one key, and the time of the last."""
     count: int = 0
     last_at: float = 0.0
 
@@ -71,6 +72,7 @@ class RateLimit:
             self._known.pop(_key(user, address), None)
 
     def _recent(self, key: _Key) -> _Failures | None:
+        """Return a key's failed logins, or None if it has none or they have expired, which deletes them."""
         found = self._known.get(key)
         if found is not None and self._now() - found.last_at > _FORGOTTEN_AFTER_S:
             del self._known[key]
@@ -87,4 +89,5 @@ class RateLimit:
 
 
 def _key(user: str, address: str) -> _Key:
+    """Return the key under which failures are counted: the address and the lowercase, truncated user."""
     return address, user[:_NAME_CHARACTERS].lower()

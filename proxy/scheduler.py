@@ -65,6 +65,7 @@ class Scheduler:
         self._sockets.close()
 
     def _step(self, one: Scheduled) -> None:
+        """Run a task up to its next wait, and then suspend it, finish it or move it to a thread."""
         try:
             wait: Any = one.context.run(next, one.task, one)
         except Exception as error:
@@ -84,6 +85,7 @@ class Scheduler:
                 wait(lambda: self._wake(one))
 
     def _watch(self, descriptor: int, one: Scheduled) -> None:
+        """Arrange for a task to resume once a socket is readable. A closed socket moves it to a thread."""
         try:
             try:
                 self._sockets.modify(descriptor, _ONCE)
@@ -95,6 +97,7 @@ class Scheduler:
             self._readers[descriptor] = one
 
     def _read(self) -> None:
+        """Resume the tasks whose sockets have become readable."""
         for descriptor, _ in self._sockets.poll(0, 64):
             if (one := self._readers.pop(descriptor, None)) is not None:
                 self._resume(one)
@@ -108,11 +111,13 @@ class Scheduler:
                 self._loop.call_soon_threadsafe(self._resume, one)
 
     def _resume(self, one: Scheduled) -> None:
+        """Continue a suspended task, unless it has already resumed or moved to a thread."""
         if one in self._suspended:
             self._suspended.remove(one)
             self._step(one)
 
     def _sweep(self) -> None:
+        """Move the tasks that an earlier sweep found waiting to threads, and schedule the next sweep."""
         for one in list(self._suspended):
             if one.is_old:
                 self._move(one)
@@ -121,11 +126,13 @@ class Scheduler:
         self._sweeper = self._loop.call_later(PATIENCE_S, self._sweep) if self._suspended else None
 
     def _move(self, one: Scheduled) -> None:
+        """Take a task off the event loop, and have its owner complete it in a worker thread."""
         self._suspended.discard(one)
         one.to_thread(lambda: one.context.run(_complete_here, one.task))
 
 
 def _complete_here(task: Task[None]) -> None:
+    """Transfer the running statement to the calling thread, and run its task to completion."""
     if (running := interruption.current()) is not None:
         running.move_to_this_thread()
     complete(task)

@@ -181,6 +181,7 @@ class Server:
         return listening.address
 
     async def _listen_on_path(self, make: Callable[[], asyncio.Protocol], path: str) -> asyncio.Server:
+        """Listen on a Unix socket, first removing any socket file that a dead server has left."""
         if Path(path).is_socket():
             _remove_stale(path)
         return await self.loop.create_unix_server(make, path, backlog=_BACKLOG)
@@ -214,6 +215,10 @@ class Server:
         return refused
 
     def _refusal(self, connection: Connection[Any]) -> Error | None:
+        """Register a connection and return None, or return the error if the server is stopping or full.
+
+        If this makes too many pending logins, one of them is evicted.
+        """
         if self._stopping:
             return OperationalError("the server is shutting down", sqlstate="57P03", retryable=True)
         if not connection.defers_admission:
@@ -260,6 +265,7 @@ class Server:
         return False
 
     def _too_many(self) -> Error:
+        """Return the error for a client that exceeds the connection limit (53300)."""
         return OperationalError(
             "too many clients already",
             sqlstate="53300",
@@ -314,6 +320,7 @@ class Server:
         self.database.gateway.databases = None
 
     def _stop_listening(self, *, of_whole_sessions: bool) -> None:
+        """Close the listeners whose `is_whole_session` has this value, and delete their Unix socket files."""
         for listener, path, is_whole_session in self._listeners:
             if is_whole_session is of_whole_sessions:
                 listener.close()
@@ -332,6 +339,7 @@ class Server:
             self.loop.call_later(SWEEP_S, connection.abort)
 
     async def _await_clients(self, timeout_s: float | None) -> None:
+        """Wait until all clients have disconnected, or return quietly after `timeout_s` (None for never)."""
         if self.connections:
             self._empty.clear()
             try:
@@ -352,6 +360,7 @@ class Server:
                 connection.expire()
 
     def _idle_since(self, moment: float) -> Iterable[Connection[Any]]:
+        """Return the connections that have no work in progress and were last used before a monotonic time."""
         return [one for one in self.connections if not one.is_busy and one.last_used_at < moment]
 
 

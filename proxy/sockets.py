@@ -38,9 +38,11 @@ class _EarlyDataBuffer(asyncio.Protocol):
         self.is_over = False
 
     def data_received(self, data: bytes) -> None:
+        """Buffer decrypted bytes until `hand_over` passes them on."""
         self.data += data
 
     def connection_lost(self, exc: Exception | None) -> None:  # noqa: ARG002  (asyncio names it)
+        """Record the disconnect, which `hand_over` reports to the real protocol."""
         self.is_over = True
 
     def hand_over(self, transport: asyncio.Transport, protocol: asyncio.Protocol) -> None:

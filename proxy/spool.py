@@ -63,6 +63,7 @@ class Spool:
             self._file.close()
 
     def _move(self) -> None:
+        """Spill the batches in memory to a new temporary file, which also receives all later ones."""
         import pyarrow as pa
 
         try:
@@ -75,6 +76,7 @@ class Spool:
             self._write(batch)
 
     def _write(self, batch: pa.RecordBatch) -> None:
+        """Append a batch to the temporary file. Raises OperationalError."""
         try:
             if self._writer is not None:
                 self._writer.write_batch(batch)

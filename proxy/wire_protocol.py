@@ -31,7 +31,7 @@ class WireProtocol(Generic[M]):
     protocol: ClassVar[str] = ""
     """This is the protocol's name."""
     is_whole_session: ClassVar[bool] = True
-    """See `server.Accepted`."""
+    """If true, a session uses a single socket, so its listener can close as soon as shutdown begins."""
     reads_directly = False
     """This lets workers read the socket. It must be false if messages have to be seen while a statement runs."""
     answers_after_eof = False

@@ -65,6 +65,7 @@ class Workers:
             self._adapt_switch_interval()
 
     def _adapt_switch_interval(self) -> None:
+        """Raise Python's thread switch interval while many workers are busy, and restore it afterwards."""
         is_crowded = len(self._threads) - self._idle > BUSY_THRESHOLD and not self._closed
         if is_crowded and self._usual_switch_s is None:
             self._usual_switch_s = sys.getswitchinterval()
@@ -80,7 +81,10 @@ class Workers:
                 self._begin(self._backlog.popleft())
 
     def _begin(self, work: Work) -> None:
-        """Dispatch work to a thread. The caller holds the lock, so that `close` sees every started thread."""
+        """Give work to an idle or new thread, or queue it if none can be started.
+
+        The caller holds the lock, so that `close` sees every started thread.
+        """
         if self._idle:
             self._idle -= 1
             self._given.put(work)
@@ -105,6 +109,7 @@ class Workers:
             thread.join()
 
     def _run(self, work: Work | None) -> None:
+        """Run one piece of work after another on this thread, reporting exceptions, until it is to exit."""
         try:
             while work is not None:
                 try:
@@ -136,8 +141,10 @@ class Workers:
 
 
 def _do_nothing() -> None:
+    """Serve as the empty job that starts the pool's first thread."""
     pass
 
 
 def _excepthook_args() -> threading.ExceptHookArgs:
+    """Return the current exception and thread as the argument for `threading.excepthook`."""
     return threading.ExceptHookArgs((*sys.exc_info(), threading.current_thread()))

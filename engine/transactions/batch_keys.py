@@ -62,7 +62,7 @@ class BatchKeys:
 
 
 def part_hash_sql(kind: KeyType, column: str) -> str:
-    """Return SQL for what `part_hashes` needs of one column of a shard key."""
+    """Return SQL for a shard key column as `part_hashes` needs it: as is if integer or UUID, else hashed."""
     return column if kind.name in TYPES else f"CAST({kind.hash_sql(column)} AS UBIGINT)"
 
 
@@ -82,6 +82,7 @@ def combined(parts: Sequence[Words]) -> Words:
 
 
 def _part_hash(kind: KeyType, canonical: Any) -> int:
+    """Return the hash of one value of a shard key column, matching that of `part_hashes`."""
     if kind.name not in TYPES:
         return NULL_HASH if canonical is None else kind.hash(canonical)
     if canonical is None:
@@ -90,10 +91,12 @@ def _part_hash(kind: KeyType, canonical: Any) -> int:
 
 
 def _intersect(one: Words, other: Words) -> bool:
+    """Return whether two sorted arrays have a hash in common."""
     return bool((contains(one, other) if len(one) > len(other) else contains(other, one)).any())
 
 
 def _merged(one: Words, other: Words) -> Words:
+    """Merge two arrays of hashes into one sorted array, keeping duplicates."""
     both = np.concatenate([one, other])
     both.sort(kind="stable")
     return both

@@ -26,7 +26,7 @@ def turn_of(owner: str) -> Resource:
 
 
 def rows_of_batch(resource: Resource) -> Resource | None:
-    """Return the `rows` that `batch_of` was given, or None for another kind of resource."""
+    """Return the resource of the table's rows that a batch lock is on, or None for any other lock."""
     return ("rows", *resource[1:-1]) if resource[0] == "batch" else None
 
 
@@ -66,7 +66,7 @@ class BatchLocks:
         return None
 
     def add(self, owner: str, rows: Resource, keys: BatchKeys | None) -> None:
-        """Record that a transaction has locked keys."""
+        """Record that a transaction has locked a batch's keys (None for all), merging batches of similar size."""
         known = self.held.setdefault(rows, {}).setdefault(owner, [])
         while keys is not None and known and (last := known[-1]) is not None:
             if len(last) > 2 * len(keys) or (last.unique is None) != (keys.unique is None):
@@ -86,6 +86,7 @@ class BatchLocks:
                 del self.held[rows]
 
     def _of_others(self, owner: str, rows: Resource) -> Iterator[tuple[Resource, BatchKeys | None]]:
+        """Yield the lock resource and the keys of each batch that other transactions hold on `rows`."""
         for other, batches in self.held.get(rows, {}).items():
             if other != owner:
                 yield from ((batch_of(other, rows), keys) for keys in batches)

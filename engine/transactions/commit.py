@@ -150,6 +150,7 @@ class CommitPipeline:
             raise interrupt
 
     def _run(self, commit: _Commit) -> Task[KeyboardInterrupt | None]:
+        """Log a commit, wait for its shards' earlier commits, and apply it. Return any deferred interrupt."""
         wal, interrupt = commit.wal, None
         if wal is None:
             self._log(commit)
@@ -178,7 +179,7 @@ class CommitPipeline:
         return interrupt
 
     def _try_finish(self, commit: _Commit) -> bool:
-        """Run `_finish` and return True, or return False if it might block."""
+        """Apply a durable, memtable-only commit and return True, or return False if finishing might block."""
         return (
             commit.is_in_memory
             and (commit.wal is None or commit.wal.is_durable(commit.sequence))
@@ -225,12 +226,13 @@ class CommitPipeline:
         return commit.sequence
 
     def _admit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> None:
+        """Raise if the commit must not be logged: DuckDB is down or has restarted, or a shard has failed."""
         self._supervisor.check(transaction.generation)
         for writer in writers:
             writer.store.check()
 
     def _finish(self, commit: _Commit, number: int | None = None) -> None:
-        """Complete a logged commit that is next on all its shards.
+        """Wait until a logged commit is durable, and then apply it. It must be next on all its shards.
 
         `number` is the commit's number if the caller is already inside the commit gate.
         """
@@ -249,6 +251,7 @@ class CommitPipeline:
     def _apply(
         self, writers: Sequence[ShardWriter], sequence: int, gate: AbstractContextManager[int]
     ) -> None:
+        """Make a durable commit visible on all its shards, inside the commit gate."""
         in_duckdb = [writer for writer in writers if not writer.rows]
         with self._memory.reserve() if in_duckdb else nullcontext():
             for writer in in_duckdb:

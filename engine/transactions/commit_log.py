@@ -80,7 +80,7 @@ class Wal(Protocol):
 
 
 class ClusterLog(Wal, Protocol):
-    """A WAL that other nodes replicate."""
+    """A `ClusterLog` is a WAL that other nodes replicate."""
 
     def acknowledge(self, sequence: int, modes: Collection[str]) -> Task[None]:
         """Wait until the commits up to `sequence` have reached as many nodes as the replication `modes` require."""

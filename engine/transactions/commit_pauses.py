@@ -52,6 +52,10 @@ class CommitPauses:
                     self._changed.notify_all()
 
     def _enter(self, *, waits: bool) -> bool:
+        """Count a commit as in progress once no pause is in effect.
+
+        Return False if it would have to wait and may not.
+        """
         with self._lock:
             if self._held:
                 if not waits and max(self._held.values()) > self._clock():
@@ -109,12 +113,14 @@ class CommitPauses:
             self._changed.notify_all()
 
     def _release(self, held: CommitPause) -> bool:
+        """Remove a pause, waking the commits if it was the last. Return whether it was still unbroken."""
         was_held = self._held.pop(held, None) is not None
         if not self._held:
             self._changed.notify_all()
         return was_held
 
     def _wait(self) -> None:
+        """Block a commit until all pauses are released or expired, and invalidate the expired ones."""
         self._waiting += 1
         try:
             while self._held and (left_s := max(self._held.values()) - self._clock()) > 0:
@@ -126,6 +132,7 @@ class CommitPauses:
         self._held.clear()
 
     def _wait_until(self, is_free: Callable[[], bool], ends_s: float) -> None:
+        """Wait until `is_free` returns true. Raises LockTimeoutError at the deadline `ends_s`."""
         while not is_free():
             if (left_s := ends_s - self._clock()) <= 0:
                 raise LockTimeoutError("could not pause commits: commits in progress are taking too long")

@@ -60,6 +60,7 @@ def find_cycle(table: LockTable, start: Request) -> list[Request] | None:
 
 
 def _path(came_from: dict[Request, Request], last: Request) -> list[Request]:
+    """Return the chain of waiting requests from the start of the search to `last`."""
     path = [last]
     while (before := came_from.get(path[-1])) is not None:
         path.append(before)

@@ -61,6 +61,7 @@ def hash_value(key: MappedKey, value: Sequence[Any]) -> int:
 
 
 def _number(kind: str, part: Any) -> int:
+    """Return the integer that DuckDB's hash mixes for a value: itself, or a digest of a string's bytes."""
     if kind != "VARCHAR":
         return int(UUID(part) if kind == "UUID" and isinstance(part, str) else part)
     data = part.encode(errors="surrogatepass")
@@ -70,6 +71,7 @@ def _number(kind: str, part: Any) -> int:
 
 
 def _hash(types: Sequence[str], parts: Sequence[tuple[Any, Any]]) -> Any:
+    """Compute a key's hash as DuckDB does, from each column's (low, high) words, scalars or arrays."""
     result: Any = 0
     for kind, (low, high) in zip(types, parts, strict=True):
         own = _mix(low if kind in ("BIGINT", "UBIGINT", "UUID", "VARCHAR") else low & MASK_32)
@@ -78,11 +80,13 @@ def _hash(types: Sequence[str], parts: Sequence[tuple[Any, Any]]) -> Any:
 
 
 def _mix(word: Any) -> Any:
+    """Scramble a 64-bit word with DuckDB's integer hash function."""
     word = _round(_round(word))
     return word ^ word >> 32
 
 
 def _round(word: Any) -> Any:
+    """Apply one xorshift-and-multiply round of DuckDB's hash to a 64-bit word."""
     return (word ^ word >> 32) * _MULTIPLIER & MASK_64
 
 

@@ -53,6 +53,7 @@ class ExpressionIndex:
 
     @property
     def _table(self) -> str:
+        """Return the fully qualified name of the indexed table on this shard."""
         return shard.qualified(self.number, self.schema, self.table)
 
     def check(self, connection: duck.Connection) -> None:
@@ -67,7 +68,7 @@ class ExpressionIndex:
             raise
 
     def refuses(self, connection: duck.Connection) -> bool:
-        """Return whether `check` would raise, without aborting the transaction."""
+        """Return whether an index expression fails for a newly written row, without aborting the transaction."""
         failed = f"TRY(system.main.hash({self.keys})) IS NULL"
         return bool(
             duck.rows(connection, f"SELECT 1 FROM {self._table} WHERE {self.where} AND {failed} LIMIT 1")
@@ -120,6 +121,7 @@ class ExpressionIndexes:
         self._known = (-1, {})
 
     def _current(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:
+        """Return the cached indexes by their table's lock resource, reloading them after a schema change."""
         version, known = self._known
         if version != self._version():
             version = self._version()
@@ -132,6 +134,7 @@ class ExpressionIndexes:
         return known
 
     def _read(self) -> Mapping[Hashable, Sequence[ExpressionIndex]]:
+        """Query DuckDB for the indexes that may reject a row, grouped by their table's lock resource."""
         connection = duck.cursor(self._instance)
         try:
             found: dict[Hashable, list[ExpressionIndex]] = {}
@@ -174,6 +177,7 @@ def is_create_index(sql: str) -> bool:
 
 
 def _first_words(sql: str) -> list[str]:
+    """Return the first three lexemes of a statement in upper case, or [""] if it is empty."""
     return [lexeme.upper for lexeme in significant(sql)[:3]] or [""]
 
 
@@ -193,6 +197,7 @@ def check_new_rows(writers: Mapping[int, ShardWriter], indexes: Iterable[Express
 
 
 def _check(writer: ShardWriter, indexes: Iterable[ExpressionIndex]) -> None:
+    """Evaluate the indexes' expressions on a writer's new rows. On an error, roll it back and raise."""
     own = settings.deviating(writer.connection)
     try:
         with settings.overridden(

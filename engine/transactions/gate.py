@@ -18,6 +18,7 @@ Flush = Callable[[Collection[int] | None], None]
 
 
 class _Side(IntEnum):
+    """A `_Side` is one of the two kinds of work that exclude each other in the gate."""
     COMMITS = 0
     SNAPSHOTS = 1
 
@@ -57,7 +58,7 @@ class CommitGate:
         return self._open is not _Side.COMMITS or not self._inside
 
     def try_commit(self, apply: Callable[[int], None]) -> bool:
-        """Call a function as the block of `committing`, or return False if that would have to wait."""
+        """Call `apply` inside the gate with a new commit number. Return False instead if that needs a wait."""
         with self._changed:
             if not self._may_enter(_Side.COMMITS, _Side.SNAPSHOTS):
                 return False
@@ -96,6 +97,7 @@ class CommitGate:
             self._leave()
 
     def _enter(self, side: _Side) -> int:
+        """Wait for this side's turn, enter the gate, and return the latest commit number."""
         other = _Side.SNAPSHOTS if side is _Side.COMMITS else _Side.COMMITS
         with self._changed:
             if not self._may_enter(side, other):
@@ -108,6 +110,7 @@ class CommitGate:
             return self._occupy(side)
 
     def _occupy(self, side: _Side) -> int:
+        """Count a thread as inside the gate, and return the latest commit number, which a commit increments."""
         self._open = side
         self._inside += 1
         if side is _Side.COMMITS:
@@ -125,6 +128,7 @@ class CommitGate:
         return not self._inside and not self._waiting[other]
 
     def _leave(self) -> None:
+        """Leave the gate. The last thread out hands it to the other side, if that is waiting."""
         with self._changed:
             self._inside -= 1
             if self._inside:

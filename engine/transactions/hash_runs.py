@@ -41,7 +41,7 @@ class HashRuns:
     segments: Mapping[int, tuple[Words, ...]] = field(default_factory=dict)
 
     def with_rows(self, hashes: Words, rowids: Words, scratch: Path | None) -> HashRuns:
-        """Return these runs with more rows."""
+        """Return a copy that also maps these hashes to these rowids, merging short runs."""
         segments, numbers = dict(self.segments), rowids >> np.uint64(SEGMENT_BITS)
         words = hashes & ~_OFFSET | rowids & _OFFSET
         while len(words):
@@ -55,7 +55,7 @@ class HashRuns:
         return HashRuns(segments)
 
     def only(self, numbers: Container[int]) -> HashRuns:
-        """Return the runs of some segments."""
+        """Return a copy that has only the segments with these numbers."""
         return HashRuns({number: runs for number, runs in self.segments.items() if number in numbers})
 
     def rowids(self, hashes: Words, limit: int) -> list[int] | None:
@@ -111,6 +111,7 @@ def repeated(ascending: Words) -> Words:
 
 
 def _has(run: Words, lowest: Words) -> NDArray[np.bool_]:
+    """Return for each hash whether a sorted run has an entry with the same upper 42 bits."""
     return (run.take(run.searchsorted(lowest), mode="clip") ^ lowest) <= _OFFSET
 
 

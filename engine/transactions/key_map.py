@@ -148,6 +148,7 @@ class TableMaps:
 
     @cached_property
     def _words(self) -> set[str]:
+        """Return the lowercase names of the columns, functions and types that the table's keys may use."""
         return {word for key in self.keys for word in key.words}
 
     def uses(self, columns: Collection[str]) -> bool:
@@ -241,9 +242,11 @@ class TableMaps:
                 self._history[key].clear()
 
     def _has_row(self, condition: str) -> bool:
+        """Return whether a committed row of the shard table satisfies an SQL condition."""
         return bool(self._rows(f"SELECT 1 FROM {self.name} WHERE {condition} LIMIT 1"))
 
     def _rows(self, query: str) -> list[tuple[int, ...]]:
+        """Run a query on a pooled connection, outside any transaction, and return its rows."""
         with self._owner.connect() as connection:
             return duck.rows(connection, query)
 
@@ -327,6 +330,7 @@ class KeyMaps:
 
 
 def _macros(definitions: Collection[Definition]) -> list[Definition]:
+    """Return the macros and types among the definitions, on which a key's expression may depend."""
     return [one for one in definitions if one.kind in ("MACRO", "TYPE")]
 
 

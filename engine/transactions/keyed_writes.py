@@ -51,7 +51,10 @@ class Effect:
 
 
 def effect_of(sql: str) -> Effect:
-    """Return the effect of a statement for a shard. The target of a plain INSERT is left out."""
+    """Return which table a statement writes, whether it inserts, and which columns it updates.
+
+    The target of a plain INSERT is left out.
+    """
     if not _MAY_CHANGE_ROWS.search(sql):
         return Effect(inserts=True)
     return _effect(sql)
@@ -59,6 +62,7 @@ def effect_of(sql: str) -> Effect:
 
 @cached_by_text
 def _effect(sql: str) -> Effect:
+    """Parse a statement for its target table, whether it inserts, and which columns it updates."""
     reader = Reader(sql)
     at = reader.find(0, "INSERT", "UPDATE", "DELETE", "MERGE") if reader.word(0) == "WITH" else 0
     verb = reader.word(at or 0)
@@ -125,13 +129,16 @@ class KeyedWrites:
         self._stop_moving()
 
     def apply(self, operation: Operation, deviating: Settings = ()) -> None:
-        """Run an operation, as `operations.apply` does."""
+        """Execute a WAL operation in the transaction, using the key maps and recording its effect on them."""
         operations.apply(self.connection, operation, deviating, self.running)
         self.note(operation)
 
     @contextmanager
     def running(self, sql: str, parameters: Parameters) -> Iterator[str]:
-        """Wrap a statement and the fetching of its result, and yield the SQL to run in its place."""
+        """Wrap a statement and the fetching of its result, and yield its SQL, narrowed by a key map if possible.
+
+        During the block, an update of a mapped column or sort key runs as a delete and an insert.
+        """
         effect = effect_of(sql)
         table = self._table(effect.target)
         maps = None if table is None else self.maps_of(table)
@@ -177,11 +184,13 @@ class KeyedWrites:
         self._added[table, key] = runs, start
 
     def _stop_moving(self) -> None:
+        """Turn off the setting that makes DuckDB run updates as a delete and an insert, if it is on."""
         if self._moves_rows:
             duck.clean_up(self.connection, f"{_MOVE_UPDATED_ROWS} = false")
             self._moves_rows = False
 
     def _table(self, name: tuple[str, ...]) -> TableKey | None:
+        """Resolve a statement's target to a lowercase (schema, table); None without a name or catalog."""
         if not name or (catalog := self._maps.catalog()) is None:
             return None
         schema, table = (part.lower() for part in ("main", *name)[-2:])

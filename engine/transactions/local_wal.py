@@ -76,7 +76,7 @@ class LocalWal:
     def append_commit(
         self, transaction: str, operations: Mapping[int, bytes], _modes: Collection[str]
     ) -> int:
-        """Append a commit record, and retain it until its shards are checkpointed. See `Wal.append_commit`."""
+        """Append a commit record, retain it until its shards are checkpointed, and return its sequence number."""
         with self._lock:
             sequence = self._append(EntryKind.COMMIT, transaction, operations)
             first = self._open.pop(transaction, sequence)
@@ -85,6 +85,7 @@ class LocalWal:
         return sequence
 
     def _append(self, kind: EntryKind, transaction: str, operations: Mapping[int, bytes]) -> int:
+        """Append a record without an fsync, count it for its shards, and return its sequence number."""
         sequence = self.log.append(kind, transaction, records.encode(operations))
         for number, encoded in operations.items():
             self._parts[number].note(sequence, len(encoded))
@@ -104,7 +105,7 @@ class LocalWal:
             self._dirty_again.pop(number, None)
 
     def log_and_wake(self, append: Callable[[], int], _size_bytes: int, wake: Wake) -> None:
-        """Queue a commit for the WAL writer thread. See `Wal.log_and_wake`."""
+        """Have the WAL writer thread append and fsync a commit, and then call `wake`."""
         self._writer.request(append, wake)
 
     def is_durable(self, sequence: int) -> bool:
@@ -112,7 +113,7 @@ class LocalWal:
         return self.log.is_durable(sequence)
 
     def wait(self, sequence: int) -> None:
-        """Wait until a record has been fsynced. See `Wal.wait` for errors."""
+        """Wait until a record has been fsynced. A disk failure raises an error whose outcome is unknown."""
         try:
             self.log.sync(sequence)
         except Error as error:
@@ -156,7 +157,7 @@ class LocalWal:
 
 
 class LocalShardLog:
-    """The `CommitLog` of one shard. Its counters only schedule checkpoints, and need not be exact."""
+    """This class is one shard's view of the WAL. Its counters only schedule checkpoints, and need not be exact."""
 
     def __init__(self, wal: LocalWal, number: int) -> None:
         self.last_sequence = wal.log.first_sequence - 1
@@ -165,12 +166,12 @@ class LocalShardLog:
         self._number = number
 
     def note(self, sequence: int, size_bytes: int) -> None:
-        """Count a record of the shard."""
+        """Record the shard's latest sequence number, and add to its WAL size since the last checkpoint."""
         self.last_sequence = sequence
         self.size_bytes += size_bytes
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """Append an OPERATIONS or ABORT record. See `CommitLog.append`."""
+        """Append an OPERATIONS or ABORT record, not yet durably, and return its sequence number."""
         if kind is EntryKind.ABORT:
             return self._wal.append_abort(transaction)
         return self._wal.append_operations(transaction, self._number, body)
@@ -198,6 +199,7 @@ def save_checkpoints(path: Path, positions: Mapping[int, int]) -> None:
 
 
 def _load_checkpoints(path: Path) -> dict[int, int]:
+    """Read the saved checkpoint position of each shard. Raises LogDamagedError if missing or corrupt."""
     file = path / _CHECKPOINTS_NAME
     try:
         return {int(number): int(position) for number, position in json.loads(file.read_bytes())}

@@ -154,7 +154,7 @@ class Locks:
     def _acquire_after(
         self, batch: Resource, owner: str, key: Resource, mode: Mode, timeout_s: float | None
     ) -> None:
-        """Lock a key that a batch has. Batches that come meanwhile queue up behind this request."""
+        """Wait for the batch that holds a key, and then lock the key. New batches queue behind this request."""
         self.acquire(owner, turn_of(owner), Mode.EXCLUSIVE)
         with self._mutex:
             self._batches.wanted[owner] = key
@@ -300,6 +300,10 @@ class Locks:
             return list(self._deadlocks)
 
     def _wait(self, request: Request, timeout_s: float | None) -> Task[None]:
+        """Wait until a queued lock request is granted, resolving deadlocks meanwhile.
+
+        On a timeout, cancellation or deadlock error, the request is withdrawn and the error is raised.
+        """
         event = self._wakers[request]
         begun = time.monotonic()
         try:
@@ -331,7 +335,7 @@ class Locks:
                 self._wakers.pop(request, None)
 
     def _end_deadlocks(self, request: Request) -> None:
-        """End the deadlocks that a waiting request is part of, until there are none."""
+        """Break each deadlock of a waiting request, by granting out of turn or failing the youngest transaction."""
         while True:
             with self._mutex:
                 waits = self._table.is_waiting(request) and self._table.is_waited_for(request.session)
@@ -366,6 +370,7 @@ class Locks:
                 self._table.overtake(request, now)
 
     def _revoke_blockers(self, request: Request) -> None:
+        """Roll back the transactions whose revocable locks block a waiting request."""
         with self._mutex:
             blockers = self._table.blockers(request) if self._table.is_waiting(request) else ()
             marked = [self._revocable.get(other.owner) for other in blockers]
@@ -437,6 +442,7 @@ def mode_text(mode: Mode) -> str:
 
 
 def _deadlock_error(found: Deadlock) -> DeadlockError:
+    """Return the error for a deadlock's victim, which lists each wait of the cycle."""
     lines = (
         f"{wait.transaction} waits for {mode_text(wait.mode)} on {resource_text(wait.resource)};"
         f" blocked by {wait.blocker}."

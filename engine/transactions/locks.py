@@ -137,6 +137,7 @@ class _Entry:
         self.queue = (*self.queue[:place], request, *self.queue[place:])
 
     def dequeue(self, request: Request) -> None:
+        """Remove a request from the resource's wait queue."""
         self.queue = tuple(other for other in self.queue if other is not request)
 
 
@@ -346,6 +347,7 @@ class LockTable:
         return lines
 
     def _grant(self, entry: _Entry, owner: str, resource: Resource, mode: Mode, now: float) -> None:
+        """Record one acquisition of a lock, upgrading the owner's mode if needed. Conflicts are not checked."""
         holding = entry.holders.get(owner)
         if holding is None:
             holding = HeldLock(owner, self._sessions.get(owner, owner), mode, 0, now)
@@ -378,11 +380,13 @@ class LockTable:
         return granted
 
     def _admit(self, entry: _Entry, request: Request, now: float) -> None:
+        """Give a waiting request its lock, mark it as granted, and end its session's wait for it."""
         self._grant(entry, request.owner, request.resource, request.mode, now)
         request.granted = True
         self._remove_waiter(request)
 
     def _remove_waiter(self, request: Request) -> None:
+        """Remove a request from its session's waits, but not from the resource's queue."""
         waits = self._waiting[request.session]
         waits.remove(request)
         if not waits:

@@ -111,6 +111,7 @@ def words_of(column: pa.Array) -> Words:
 
 
 def _chunk(batches: Sequence[pa.RecordBatch]) -> tuple[Words, Words, int]:
+    """Merge Arrow batches into (hashes, rowids) of the rows with a key value, and the highest rowid plus 1."""
     import numpy as np
 
     hashes, rowids = (np.concatenate([words_of(batch.column(at)) for batch in batches]) for at in (0, 1))
@@ -119,6 +120,7 @@ def _chunk(batches: Sequence[pa.RecordBatch]) -> tuple[Words, Words, int]:
 
 
 def _bytewise(value: str, kind: str) -> str:
+    """Return SQL that prepares a key part for hashing: text as raw bytes, other values cast to their type."""
     encoded = f"system.main.encode(CAST({value} AS VARCHAR))"
     if kind == "VARCHAR" or kind.startswith("ENUM("):
         return encoded

@@ -107,7 +107,10 @@ class Memtable:
             self._unpinned.set()
 
     def get(self, layout: RowLayout, key: Key) -> Row | None:
-        """Look up a row, with the results of `RowCache.get`. After UNKNOWN, call `cache.load`."""
+        """Return a key's latest committed row from the memtable or the row cache, or None if it has no row.
+
+        The result may also be INEXACT, or UNKNOWN on a miss, after which the caller uses `cache.load`.
+        """
         with self._lock:
             row = self._active.get(layout, key)
             if row is UNKNOWN and self._frozen is not None:
@@ -127,7 +130,7 @@ class Memtable:
             return is_frozen or self._active.may_have(table, values)
 
     def add(self, writes: WriteSet, sequence: int) -> None:
-        """Publish the writes of a WAL record. Calls come in the order of the WAL."""
+        """Merge a commit's write set into the memtable, where lookups see it. Calls come in WAL order."""
         with self._lock:
             self._active.extend(writes)
             self._sequence = sequence
@@ -198,6 +201,7 @@ class Memtable:
             pass
 
     def _freeze(self) -> None:
+        """Set the buffered writes aside for flushing, and start an empty buffer for new commits."""
         with self._lock:
             if not self._active.is_empty:
                 invariant(self._unpinned.is_set(), "a pinned memtable is not flushed")
@@ -205,6 +209,7 @@ class Memtable:
                 self._frozen, self._active = (self._active, self._sequence), WriteSet()
 
     def _write(self, writes: WriteSet, sequence: int) -> None:
+        """Commit the frozen writes to DuckDB and drop them. Raises a retryable OperationalError."""
         try:
             self._memory.run_with_reserve(partial(self._commit, writes, sequence))
         except Error as error:
@@ -220,6 +225,7 @@ class Memtable:
             self.flushes += 1
 
     def _commit(self, writes: WriteSet, sequence: int) -> None:
+        """Apply writes and their WAL position in one DuckDB transaction, unless an earlier attempt has."""
         number, is_retry, self._was_tried = self._number, self._was_tried, True
         with (
             interruption.uninterruptible(),
@@ -240,8 +246,10 @@ class Memtable:
                     duck.execute(connection, "COMMIT")
 
     def _query(self, sql: str, parameters: Parameters) -> list[Row]:
+        """Return the rows of a query for the row cache, retrying with reserved memory if DuckDB has none left."""
         return self._memory.run_small(partial(self._read, sql, parameters))
 
     def _read(self, sql: str, parameters: Parameters) -> list[Row]:
+        """Run a query on a pooled connection to the shard, and return its rows."""
         with self._key_maps.connect() as connection:
             return duck.rows(connection, sql, parameters)

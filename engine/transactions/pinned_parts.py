@@ -25,6 +25,7 @@ Bodies = Callable[[], Iterator[bytes]]
 
 @dataclass(slots=True)
 class _Pinned:
+    """A `_Pinned` is a prepared transaction whose operations on this shard are still only in the WAL."""
     parts: StoredParts
     bodies: Bodies
     is_ending: bool = False
@@ -74,12 +75,16 @@ class PinnedParts:
         return any(one.is_ending for one in self._pinned.values())
 
     def store(self) -> None:
-        """Insert the rows of all pinned transactions. Raises errors.Error, leaving the remainder pinned."""
+        """Copy the operations of all pinned prepared transactions from the WAL into the shard.
+
+        Raises errors.Error, leaving the remainder pinned.
+        """
         for transaction, pinned in list(self._pinned.items()):
             self._memory.run_with_reserve(partial(self._insert, pinned))
             self.remove(transaction)
 
     def _insert(self, pinned: _Pinned) -> None:
+        """Copy one prepared transaction's operations from the WAL into the shard, in an unlogged commit."""
         with interruption.uninterruptible(), closing(duck.cursor(self._instance)) as connection:
             duck.begin(connection)
             for insert in pinned.parts.inserts(pinned.bodies()):

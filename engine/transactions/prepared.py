@@ -240,7 +240,7 @@ class PreparedTransactions:
 
     @property
     def unresolved(self) -> Sequence[str]:
-        """Return `names` plus the parts of distributed transactions that are still being prepared.
+        """Return the names of the prepared transactions, and of distributed parts still being prepared.
 
         Such a part may have committed its PREPARE already, and can then be decided without another commit here.
         """
@@ -285,7 +285,7 @@ class PreparedTransactions:
             found.is_ending = False
 
     def check_owner(self, name: str, may_end: Callable[[Owner], bool]) -> None:
-        """Raise errors.Error unless a transaction that was just found may be ended."""
+        """Raise errors.Error unless the prepared transaction still exists and `may_end` accepts its owner."""
         found = self._known.get(name)
         if found is None or found.head is None:
             raise _unresolved_error(public_name(name))
@@ -335,6 +335,7 @@ class PreparedTransactions:
                 raise
 
     def _load(self, head: Head) -> None:
+        """Register a stored prepared transaction, and reacquire its locks without waiting."""
         known = self._known.get(head.name)
         if known is None or known.transaction.id != head.transaction:
             one = Transaction(head.transaction, _session(head.name), head.isolation, head.read_only)
@@ -355,6 +356,7 @@ class PreparedTransactions:
             self._forget()
 
     def _forget(self) -> None:
+        """Drop all prepared transactions from memory with their locks, and mark those being prepared as lost."""
         self._staged.discard()
         for prepared in list(self._known.values()):
             if prepared.head is None:
@@ -364,6 +366,7 @@ class PreparedTransactions:
                 self._release(prepared.transaction)
 
     def _release(self, transaction: Transaction) -> None:
+        """End a transaction in memory: discard its staged writes, unregister it and release its locks."""
         # Discard the staged writes first, or they would conflict with the next holder of the locks.
         self._staged.discard(transaction.id)
         transaction.state = State.ENDED
@@ -385,6 +388,7 @@ def _session(name: str) -> str:
 
 
 def _mark_prepared(prepared: Prepared, head: Head) -> None:
+    """Attach the head to a prepared transaction, and set its state to PREPARED."""
     prepared.head = head
     transaction = prepared.transaction
     transaction.statement = f"PREPARE TRANSACTION {quote_string(public_name(head.name))}"
@@ -486,7 +490,7 @@ def operations(
 
 
 def erase(head: Head, writers: Mapping[int, ShardWriter]) -> None:
-    """Delete the rows of a transaction. Raises errors.Error."""
+    """Delete a prepared transaction's rows from `duckraft.prepared`. Raises errors.Error."""
     for number in head.stored_on:
         writer = writers[number]
         deleted = writer.execute(f"DELETE FROM {_table(number)} WHERE transaction = ?", [head.transaction])
@@ -506,6 +510,7 @@ def _unresolved_error(name: str) -> OperationalError:
 
 
 def _table(number: int) -> str:
+    """Return the qualified name of a shard's table of prepared transactions."""
     return f"{shard.alias(number)}.duckraft.prepared"
 
 

@@ -47,7 +47,10 @@ class Commit(NamedTuple):
 def recover(
     wal: LocalWal, stores: Mapping[int, ShardStore], instance: duck.Connection, memory: MemoryBudget
 ) -> list[ExpressionIndex]:
-    """Bring every shard of an embedded database up to the end of the WAL. Returns and raises as `replay`."""
+    """Replay the WAL on all shards of an embedded database, and return the indexes that had to be dropped.
+
+    Raises errors.Error.
+    """
     for store in stores.values():
         store.read_applied()
     applied = {number: store.applied for number, store in stores.items()}
@@ -102,6 +105,7 @@ def _missing_commits(wal: LocalWal, applied: Mapping[int, int]) -> Iterator[Comm
 
 
 def _bodies(wal: LocalWal, number: int, sequences: Sequence[int]) -> Iterator[bytes]:
+    """Lazily read a shard's encoded operations from the WAL records with these sequence numbers."""
     return (wal.shard_log(number).read(sequence).body for sequence in sequences)
 
 
@@ -132,6 +136,10 @@ class _Replay:
             self._apply(batch)
 
     def _apply(self, batch: Sequence[Commit]) -> None:
+        """Replay a batch of commits, splitting it in halves if DuckDB rejects it.
+
+        A single failing commit is retried without the indexes that reject it, and otherwise raises LogDamagedError.
+        """
         try:
             self._memory.run_with_reserve(partial(self._commit, batch))
         except Error as error:
@@ -163,6 +171,7 @@ class _Replay:
         return True
 
     def _commit(self, batch: Sequence[Commit], without: Sequence[ExpressionIndex] = ()) -> None:
+        """Replay commits in one DuckDB transaction and advance the shard's position, or roll back and raise."""
         try:
             with self._run(batch, without).committing():
                 duck.execute(self._connection, "COMMIT")
@@ -181,10 +190,12 @@ class _Replay:
         return keyed
 
     def _operations(self, batch: Sequence[Commit]) -> Iterator[Operation]:
+        """Yield the decoded operations of these commits, in order."""
         for commit in batch:
             yield from of_commit(commit.earlier(), commit.last)
 
     def _roll_back(self) -> None:
+        """Roll back any open replay transaction, and restore the connection's baseline settings."""
         with suppress(Error):  # A failed COMMIT has already ended the transaction.
             duck.clean_up(self._connection, "ROLLBACK")
         settings.apply_baseline(self._connection)

@@ -66,6 +66,7 @@ class _Block:
         )
 
     def get(self, key: Key) -> Row | None:
+        """Return the row with this key, None if there is none, or INEXACT if only DuckDB has its exact values."""
         at = bisect_left(self._keys, key[-1])
         if at == len(self._keys) or self._keys[at] != key[-1]:
             return None
@@ -208,6 +209,7 @@ class RowCache:
             return is_settled
 
     def _count_miss(self, layout: RowLayout) -> _Table:
+        """Count a cache miss for a table and in total, and return the table's statistics."""
         table = self._table(layout)
         table.misses += 1
         self.misses += 1
@@ -244,6 +246,7 @@ class RowCache:
                 self._changing -= 1
 
     def _follow(self, layout: RowLayout, rows: Mapping[Key, Row | None]) -> None:
+        """Apply flushed rows to the pages that are already cached, and raise the table's greatest key."""
         if (table := self._table(layout)).greatest is not None:
             table.greatest = max([table.greatest, *rows])
         for key, row in rows.items():
@@ -260,11 +263,13 @@ class RowCache:
         return self._tables.get(layout.name) or self._tables.setdefault(layout.name, _Table(layout))
 
     def _drop(self, table: _Table) -> None:
+        """Evict all pages of a table, and reset its miss count and greatest key."""
         table.misses, table.greatest = 0, None
         while table.pages:
             self.size_bytes -= self._pages.pop((table.layout.name, table.pages.pop())).size_bytes
 
     def _page(self, name: tuple[str, Key]) -> _Page:
+        """Return the cache entry for a (table, page) pair, creating an empty one if needed."""
         self._tables[name[0]].pages.add(name[1])
         return self._pages.setdefault(name, _Page())
 
@@ -290,6 +295,7 @@ class RowCache:
         return run if fits and not any(one and one.block for one in cached) else range(number, number + 1)
 
     def _read_row(self, layout: RowLayout, key: Key) -> Row | None:
+        """Read one row from DuckDB by primary key, without caching it. Return it, INEXACT, or None if absent."""
         rows = self._read_mapped(layout, key)
         if rows is None:
             rows = self._select(
@@ -322,6 +328,7 @@ class RowCache:
         return rows if maps.is_unchanged(epoch) else None
 
     def _candidates(self, layout: RowLayout, key: Key) -> Candidates | None:
+        """Return the rowids that may hold a primary key according to the key map, or None to scan instead."""
         maps, names = self._key_maps.of(layout.table), tuple(name for name, _ in layout.key)
         mapped = (
             None
@@ -347,6 +354,10 @@ class RowCache:
         return type(key[-1]) is not int and table is not None and table.misses > _MAPPED_MISSES
 
     def _read_pages(self, layout: RowLayout, key: Key, numbers: range) -> dict[Key, _Block]:
+        """Read a range of pages from DuckDB, and return their blocks by page.
+
+        Pages with overlong values are left out, except that of `key`, which is read again alone.
+        """
         last = len(key) - 1
         wanted = f"BETWEEN {numbers.start << PAGE_BITS} AND {(numbers.stop << PAGE_BITS) - 1}"
         columns = _run_sql(layout) if numbers[1:] else _row_sql(layout)
@@ -377,16 +388,19 @@ class RowCache:
         return self._query(sql, values or None)
 
     def _store(self, page: _Page, key: Key, row: Row | None) -> None:
+        """Cache one row in a page, or with None its absence, evicting pages if the cache is full."""
         replaced_bytes = _size_of(key, page.rows[key]) if key in page.rows else 0
         page.rows[key] = row
         self._resize(page, (page.size_bytes or _PAGE_BYTES) + _size_of(key, row) - replaced_bytes)
 
     def _store_block(self, name: tuple[str, Key], block: _Block) -> None:
+        """Replace a page's cached content with a whole block, evicting pages if the cache is full."""
         page = self._page(name)
         page.block, page.rows = block, {}
         self._resize(page, _PAGE_BYTES + block.size_bytes)
 
     def _resize(self, page: _Page, size_bytes: int) -> None:
+        """Record a page's new size, and evict least recently used pages until the cache fits its limit."""
         self.size_bytes += size_bytes - page.size_bytes
         page.size_bytes = size_bytes
         while self.size_bytes > self.limit_bytes:
@@ -407,7 +421,7 @@ def _row_sql(layout: RowLayout) -> str:
 
 
 def _run_sql(layout: RowLayout) -> str:
-    """Return a select list like `_row_sql`, with strings so short that a run fits in `_RUN_BYTES`."""
+    """Return the select list for a run of pages, which omits and flags strings too long for `_RUN_BYTES`."""
     texts = [column for column in layout.fields[len(layout.key) :] if _length_sql(*column)]
     longest_bytes = (_RUN_BYTES >> PAGE_BITS + _RUN_BITS) // max(len(texts), 1)
     is_long = " OR ".join(is_long_sql(*column, longest_bytes) for column in texts) or "false"
@@ -431,9 +445,11 @@ def is_long_sql(name: str, kind: str, longest_bytes: int = LONGEST_BYTES) -> str
 
 
 def _length_sql(name: str, kind: str) -> str:
+    """Return SQL for the length in bytes of a VARCHAR, JSON or BLOB column, or "" for other types."""
     function = {"VARCHAR": "strlen", "JSON": "strlen", "BLOB": "octet_length"}.get(kind)
     return f"system.main.{function}({name})" if function else ""
 
 
 def _size_of(key: Key, row: Row | None) -> int:
+    """Estimate the bytes of memory that a cached row, or a key without a row, takes."""
     return ENTRY_BYTES + size_of(row or key)

@@ -66,7 +66,7 @@ class StagedWrites:
 
 
 def roll_back_and_close(connection: duck.Connection, memory: MemoryBudget) -> None:
-    """Dispose of a staged connection."""
+    """Roll back a staged connection's transaction, ignoring errors, and close the connection."""
     with memory.reserve(), suppress(Error):  # A failed COMMIT has already ended the transaction.
         duck.clean_up(connection, "ROLLBACK")
     connection.close()

@@ -123,6 +123,7 @@ class ShardStore:
         shard.forget_applied(self._instance, self.number, shard.last_applied(self._instance, self.number) + 1)
 
     def _note_applied(self, sequence: int) -> None:
+        """Record the last WAL sequence number that DuckDB has, and call `on_changed`."""
         self.applied = sequence
         self.on_changed()
 
@@ -148,7 +149,7 @@ class ShardStore:
         self.failure = self.failure or error
 
     def append(self, kind: EntryKind, transaction: str, body: bytes) -> int:
-        """Check that the shard is writable, and append a record. See `CommitLog.append`."""
+        """Log an OPERATIONS or ABORT record, not yet durably, and return its sequence. Raises if unwritable."""
         if (
             kind is not EntryKind.ABORT or self.failure is not None
         ):  # A restart must not retain aborted records.
@@ -252,6 +253,10 @@ class ShardStore:
         is_exclusive: bool = False,
         before_writing: Callable[[], None] = lambda: None,
     ) -> bool:
+        """Flush the memtable, write the shard's file and truncate the WAL. The caller holds `mutex`.
+
+        Return False if a copy, backup or open transaction prevents it. With `is_exclusive`, point writes wait too.
+        """
         self.check()
         if self._copies or (self._backups and not is_urgent) or self.pinned.blocks_checkpoint:
             return False
@@ -325,11 +330,15 @@ class ShardStore:
                 self._checkpoint()
 
     def _postpone_checkpoint(self, size_bytes: int, sequence: int, part: int = 1) -> None:
+        """Make the next checkpoint due one interval, divided by `part`, after this WAL size or sequence."""
         self._due_bytes = size_bytes + CHECKPOINT_BYTES // part
         self._due_sequence = sequence + CHECKPOINT_ENTRIES // part
 
     def close(self) -> None:
-        """Close the connections. Raises errors.Error, after which DuckDB must not write any more files."""
+        """Discard staged writes, close the connections, and store the applied WAL position in the shard.
+
+        Raises errors.Error, after which DuckDB must not write any more files.
+        """
         self._staged.discard()
         self._pool.close()
         if self.pinned:

@@ -115,6 +115,7 @@ class Supervisor:
             self._thread.join()
 
     def _run(self, restart: Callable[[], None], cause: Error) -> None:
+        """Retry the restart with pauses until it succeeds, the attempts run out or the database closes."""
         log.warning("restarting DuckDB and replaying the WAL after a failure: %s", _first_line(cause))
         _restarting.set(self)
         began_s, pauses_s = time.monotonic(), iter(RETRY_PAUSES_S)
@@ -130,6 +131,7 @@ class Supervisor:
         log.warning("DuckDB was restarted in %.1f s", time.monotonic() - began_s)
 
     def _attempt(self, restart: Callable[[], None]) -> Error | None:
+        """Try one restart. Mark the instance as up and return None, or return the error that prevented it."""
         self._setback = None
         try:
             restart()
@@ -142,6 +144,7 @@ class Supervisor:
             return self._setback
 
     def _give_up(self, error: Error) -> None:
+        """Mark the database as permanently down, log why, wake the waiters and call `on_failure`."""
         if self.restart is None:
             hint = "The database has no WAL to recover from. Open it again, and reload its data."
         else:
@@ -175,6 +178,7 @@ def _root_sqlstate(error: Error) -> str:
 
 
 def _advice(error: Error) -> str:
+    """Return what an operator should do about a failure of DuckDB, such as increase memory_limit."""
     return {
         "53200": "Increase memory_limit",
         "53100": "Free some disk space",
@@ -189,4 +193,5 @@ def _kind_of(cause: Error) -> str:
 
 
 def _first_line(error: Error) -> str:
+    """Return the first line of an error's message."""
     return error.message.partition("\n")[0]

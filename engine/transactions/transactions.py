@@ -201,7 +201,7 @@ class Transactions:
                 store.memtable.flush(waits=False)
 
     def is_flush_blocked(self, numbers: Collection[int] | None = None) -> bool:
-        """Return whether `show` would wait for a checkpoint. Every snapshot calls this."""
+        """Return whether flushing these shards' memtables would wait for a checkpoint. Every snapshot calls this."""
         self._snapshot_s = time.monotonic()
         return any(
             self.stores[one].memtable.is_flush_blocked()
@@ -212,10 +212,11 @@ class Transactions:
     def frozen(
         self, numbers: Collection[int], filters: Filters = None, *, waits: bool = True
     ) -> Iterator[tuple[int, dict[int, WriteSet]]]:
-        """Act like `gate.snapshot` for a block that only begins DuckDB transactions, but let point writes commit.
+        """Hold these shards consistent while the block begins DuckDB transactions, but let point writes commit.
 
-        These stay in the memtables, so only commits in DuckDB, which flush first, wait for the flush. If `waits` is
-        false, also yield the writes of pinned memtables by shard, which DuckDB's snapshot lacks.
+        These stay in the memtables, so only commits in DuckDB, which flush first, wait for the flush. Yield the last
+        visible commit's number and, if `waits` is false, the writes of pinned memtables by shard, which DuckDB's
+        snapshot lacks.
         """
         shards = sorted({*numbers, REFERENCE_SHARD}) if numbers else ()
         memtables = {number: self.stores[number].memtable for number in shards}
@@ -269,10 +270,10 @@ class Transactions:
                 )
 
     def checkpoint_shard(self, store: ShardStore, *, is_urgent: bool) -> bool:
-        """Checkpoint one of a series of shards, as `ShardStore.checkpoint` does, and let blocked scans proceed.
+        """Checkpoint one of a series of shards, let blocked scans proceed, and return whether it was written.
 
-        They would otherwise wait for the next checkpoint too. This returns once they have their snapshots, or after as
-        much time again as the checkpoint took.
+        The scans would otherwise wait for the next checkpoint too. This returns once they have their snapshots, or
+        after as much time again as the checkpoint took.
         """
         began_s = time.monotonic()
         is_written = store.checkpoint(is_urgent=is_urgent)
@@ -389,7 +390,10 @@ class Transactions:
         complete(self.commit_task(transaction))
 
     def commit_task(self, transaction: Transaction) -> Task[None]:
-        """Run `commit` as a task. If the transaction has written in DuckDB, the caller must be able to block."""
+        """Commit a transaction on all its shards as a task. A failure rolls it back or leaves it in doubt.
+
+        If the transaction has written in DuckDB, the caller must be able to block.
+        """
         writers = [writer for writer in transaction.writers.values() if writer.changed]
         try:
             for writer in transaction.writers.values():
@@ -420,6 +424,7 @@ class Transactions:
         yield from self._after_commit(transaction, writers)
 
     def _after_commit(self, transaction: Transaction, writers: Sequence[ShardWriter]) -> Task[None]:
+        """End a committed transaction, run any due checkpoint or flush, and wait for the required replicas."""
         for writer in writers:
             writer.finish()
             writer.store.uncommitted.discard(transaction.log_id)
@@ -507,6 +512,7 @@ class Transactions:
         self.locks.release_all(transaction.id)
 
     def _end(self, transaction: Transaction) -> None:
+        """Report a finished transaction's writes to snapshots and watches, unregister it and release its locks."""
         changed = {
             writer.number: writer.committed for writer in transaction.writers.values() if writer.committed
         }
@@ -550,6 +556,7 @@ def _parts(whole: Resource, key: Hashable | None, *, shared: bool) -> list[tuple
 
 
 def _concurrent_update_error(table: Table) -> SerializationError:
+    """Return the serialization error for rows that changed after the transaction's snapshot."""
     return SerializationError(
         f'could not serialize access due to concurrent update of table "{table.name}"',
         hint="Retry the transaction.",

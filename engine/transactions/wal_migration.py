@@ -33,16 +33,16 @@ _COUNT = struct.Struct("<H")
 
 
 def has_wal(directory: DataDirectory) -> bool:
-    """Return whether `create_wal` has passed its point of no return."""
+    """Return whether a directory has the shared WAL, or a migration to it that can no longer be undone."""
     return _guard(directory).exists() or directory.wal_path.exists()
 
 
 def create_wal(
     directory: DataDirectory, database_id: str, applied: Mapping[int, int], *, has_archive: bool = False
 ) -> None:
-    """Write the new WAL and the guard (steps 1 and 2). Raises errors.Error.
+    """Copy unapplied commits of per-shard logs into a new WAL, and write the guard (steps 1 and 2).
 
-    `applied` has the position of each shard file that has a log of its own.
+    `applied` has the position of each shard file that has a log of its own. Raises errors.Error.
     """
     new, guard = _unfinished(directory), _guard(directory)
     try:
@@ -97,16 +97,19 @@ def install_wal(directory: DataDirectory) -> None:
 
 
 def _guard(directory: DataDirectory) -> Path:
+    """Return the path of the guard segment, which keeps earlier versions from opening the directory."""
     return directory.log_path(REFERENCE_SHARD) / _GUARD_NAME
 
 
 def _unfinished(directory: DataDirectory) -> Path:
+    """Return the path of `wal.new`, where the WAL is built before it is renamed into place."""
     return directory.wal_path.with_suffix(".new")
 
 
 def _open_logs(
     directory: DataDirectory, database_id: str, applied: Mapping[int, int], stack: ExitStack
 ) -> dict[int, SegmentedLog]:
+    """Open and return the per-shard logs by shard. Raises if one does not match its shard file."""
     logs = {}
     for number in sorted({*applied, *directory.shards_with_logs()}):
         path = directory.log_path(number)
@@ -160,6 +163,7 @@ def _copy_for_archive(logs: Mapping[int, SegmentedLog], wal: SegmentedLog) -> No
 
 
 def _dated(number: int, log: SegmentedLog) -> Iterator[tuple[int, int, Entry]]:
+    """Yield a per-shard log's timestamped entries, except COMMIT_PREPARED, as (time, shard, entry)."""
     return ((one.term, number, one) for one in log if one.term and one.kind is not EntryKind.COMMIT_PREPARED)
 
 

@@ -31,7 +31,7 @@ class WalWriter:
         self._is_running = False
 
     def request(self, append: Callable[[], int], wake: Wake) -> None:
-        """Queue a commit, starting the thread if needed. See `Wal.log_and_wake`."""
+        """Queue a commit to be appended and fsynced before `wake` is called, starting the thread if needed."""
         with self._lock:
             if not self._is_running:
                 try:
@@ -43,6 +43,7 @@ class WalWriter:
             self._requests.put((append, wake))
 
     def _run(self) -> None:
+        """Append the queued commits in batches with one fsync each, and wake their callers. Exit when idle."""
         while True:
             try:
                 batch = [self._requests.get(timeout=_IDLE_S)]

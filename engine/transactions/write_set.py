@@ -184,6 +184,7 @@ class WriteSet:
         self.size_bytes += sum(_BATCH_BYTES + rows.get_total_buffer_size() for _, rows in batches.inserts)
 
     def _append(self, table: TableKey, batches: Batches) -> None:
+        """Add Arrow batches after a table's existing ones, without counting their size."""
         self.batches[table] = self.batches[table].then(batches) if table in self.batches else batches
 
     def may_conflict(self, table: TableKey, keys: BatchKeys) -> bool:
@@ -228,6 +229,7 @@ class WriteSet:
                 yield Operation(sql, parameters)
 
     def _table(self, layout: RowLayout) -> TableWrites:
+        """Return the buffered point writes of a table, creating an empty entry if needed."""
         table = self.tables.get(layout.name)
         if table is None:
             table = self.tables[layout.name] = TableWrites(layout, RowWrites(layout.key), {}, set(), [])

@@ -92,6 +92,7 @@ class ShardWriter:
         return bool(self._logged) or self._has_many_rows() or len(self.inline()) >= LARGE_BYTES
 
     def _has_many_rows(self) -> bool:
+        """Return whether the rows of the operations not yet logged take at least `LARGE_BYTES`."""
         return sum(len(one.rows.data) for one in self._pending if one.rows is not None) >= LARGE_BYTES
 
     def begin(self) -> None:
@@ -186,7 +187,7 @@ class ShardWriter:
                     ) from None
 
     def apply(self, sequence: int) -> None:
-        """Make the commit with this WAL sequence number visible. See `ShardStore.apply`."""
+        """Make a logged commit visible: add its write set to the memtable, or commit it in DuckDB."""
         self.sequence = sequence
         if self.rows:
             self.store.keep(self.rows, sequence)
@@ -196,7 +197,7 @@ class ShardWriter:
             self.on_applied()
 
     def finish(self) -> None:
-        """Clean up after the transaction has committed."""
+        """Mark the writer as closed after its commit, and close any staged connection."""
         self.is_open = False
         if self.staged is not None:
             self.staged.close()

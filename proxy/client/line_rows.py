@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 class LineRows:
-    """A `RowSource` over the lines and frames of one statement."""
+    """This `RowSource` reads the rows of one statement from the server's lines and frames."""
 
     def __init__(self, session: RemoteSession, columns: tuple[Column, ...]) -> None:
         self._session = session
@@ -133,7 +133,7 @@ class LineRows:
         session._running = session._rows = None
 
     def _load(self, *, skips_rows: bool = False) -> None:
-        """Read one more line."""
+        """Read the next reply, and buffer its rows or note the result's end. Request held rows first."""
         session = self._session
         if self._is_held:
             self._fetch({})
@@ -158,6 +158,7 @@ class LineRows:
         return self._line()
 
     def _line(self, *, skips_rows: bool = False) -> Any:
+        """Return the server's next reply, as decoded rows or an object. An error ends the result."""
         self._check_is_current()
         try:
             return self._session._read(skips_rows=skips_rows, read_rows=self._decode)
@@ -174,5 +175,6 @@ class LineRows:
         return self._decoder.line(reply)
 
     def _check_is_current(self) -> None:
+        """Raise InterfaceError if this is no longer the session's open result, as after a close."""
         if self._session._rows is not self:
             raise InterfaceError("the session was closed")

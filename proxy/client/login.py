@@ -124,6 +124,7 @@ def error_of(fields: dict[str, Any]) -> Error:
 
 
 def _violated(fields: Any) -> errors.Violated | None:
+    """Parse an error reply's violated table, constraint and column, or return None if it has none."""
     if not isinstance(fields, dict):
         return None
     return errors.Violated(
@@ -135,6 +136,7 @@ def _violated(fields: Any) -> errors.Violated | None:
 
 
 def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
+    """Send the login request, with a SCRAM exchange if a password `is_needed`. Raises errors.Error."""
     login: dict[str, Any] = {"protocol": VERSION, "user": target.user, "application": target.application}
     if target.database:
         login["database"] = target.database
@@ -163,4 +165,5 @@ def _authenticate(wire: Wire, target: Target, is_needed: bool) -> None:
 
 
 def _send(wire: Wire, request: dict[str, Any]) -> None:
+    """Send a request to the server as one line of JSON."""
     wire.send(json.dumps(request).encode() + b"\n")

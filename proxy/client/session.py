@@ -54,10 +54,12 @@ _NOTICES_MAX = 100
 
 
 def _has_rows(reply: bytes | Frame) -> bool:
+    """Return whether a reply carries rows, as a binary frame or JSON array, rather than an object."""
     return isinstance(reply, Frame) or reply.startswith(b"[")
 
 
 def _undecoded(rows: bytes | Frame) -> bytes | Frame:
+    """Return a line or frame of rows unchanged. This is the default row decoder."""
     return rows
 
 
@@ -424,6 +426,7 @@ class RemoteSession:
             raise
 
     def _broken(self, why: str) -> OperationalError:
+        """Close the session, and return the error for a protocol violation by the server."""
         self.close()
         return OperationalError(
             f"protocol violation by the server: {why}", sqlstate="08P01", outcome_known=False
@@ -431,4 +434,5 @@ class RemoteSession:
 
 
 def _cancel_line(identifier: int) -> bytes:
+    """Encode the JSON line that asks the server to cancel the request with this ID."""
     return b'{"cancel":%d}\n' % identifier

@@ -127,6 +127,7 @@ class Target:
 
     @property
     def _places(self) -> tuple[tuple[str, int], ...]:
+        """Return the (host, port) of every server, in the order in which they are tried."""
         return ((self.host, self.port), *self.others)
 
     def find_password(self) -> str | None:
@@ -137,6 +138,7 @@ class Target:
         return given if given is not None else self._password_in_file()
 
     def _password_in_file(self) -> str | None:
+        """Return the password file's first match for this host, port and user, or None."""
         configured = os.environ.get("DUCKRAFT_PASSFILE")
         path = Path(configured) if configured else Path.home() / ".duckraftpass"
         try:
@@ -217,6 +219,7 @@ _UNUSED_FILES = {"disable": ("sslrootcert", "sslcert"), "prefer": ("sslrootcert"
 
 
 def _options_of_environment() -> dict[str, str]:
+    """Return the connection options that variables such as `DUCKRAFT_SSLMODE` set, by option name."""
     names = {f"DUCKRAFT_{name.upper()}": name for name in OPTIONS}
     return {names[name]: value for name, value in os.environ.items() if name in names}
 
@@ -237,6 +240,7 @@ def _password_in(line: str, wanted: tuple[str, ...]) -> str | None:
 
 
 def _unescape(text: str) -> str:
+    """Remove the backslash escapes from a field of the password file."""
     return re.sub(r"\\(.)", r"\1", text)
 
 
@@ -265,6 +269,7 @@ def _system_user() -> str:
 
 
 def _seconds(text: str) -> float:
+    """Parse `connect_timeout` as a positive number of seconds. Raises ProgrammingError."""
     try:
         seconds = float(text)
     except ValueError:
@@ -275,6 +280,7 @@ def _seconds(text: str) -> float:
 
 
 def _malformed(why: str) -> ProgrammingError:
+    """Return the error for an invalid server URL, with this reason."""
     return ProgrammingError(
         f"invalid server URL: {why}",
         sqlstate="22023",

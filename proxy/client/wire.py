@@ -194,6 +194,7 @@ class Wire:
                 raise _lost(error) from None
 
     def _read(self) -> None:
+        """Buffer the available input, or wait until there is some. A failed read closes the connection."""
         try:
             if self._failure is not None:
                 raise self._failure
@@ -267,6 +268,7 @@ def _tls(target: Target) -> ssl.SSLContext:
 
 
 def _connected(target: Target) -> socket.socket:
+    """Open a Unix socket, or a TCP socket with keepalive, to the target. Raises OperationalError (08001)."""
     try:
         if target.socket:
             found = socket.socket(socket.AF_UNIX)
@@ -292,5 +294,6 @@ def _connected(target: Target) -> socket.socket:
 
 
 def _lost(error: Exception | None) -> OperationalError:
+    """Return the error for a lost connection to the server (08006), with the cause if known."""
     why = "" if error is None else f": {getattr(error, 'strerror', None) or error}"
     return OperationalError(f"the connection to the server was lost{why}", sqlstate="08006")

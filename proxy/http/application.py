@@ -91,35 +91,42 @@ class _Handlers:
         noting.cancel()
 
     async def health(self, _: Request) -> Response:
+        """Answer the liveness probe `/healthz` with 200, or with 503 and the reason."""
         why = await why_dead(self._server)
         return PlainTextResponse("ok\n" if why is None else f"{why}\n", 200 if why is None else 503)
 
     async def readiness(self, _: Request) -> Response:
+        """Answer the readiness probe `/readyz` with 200, or with 503 and the reason."""
         why = why_not_ready(self._server)
         return PlainTextResponse("ready\n" if why is None else f"{why}\n", 200 if why is None else 503)
 
     async def metrics(self, request: Request) -> Response:
+        """Authorize the request, and return the node's metrics in Prometheus's text format."""
         await asyncio.to_thread(self._visitors.admit, request)
         text = await asyncio.to_thread(self._server.database.gateway.monitor.exposition)
         return Response(text, media_type="text/plain; version=0.0.4; charset=utf-8")
 
     async def page(self, request: Request) -> Response:
+        """Authorize the request, and return the whole dashboard as HTML."""
         visitor = await asyncio.to_thread(self._visitors.admit, request)
         parts = await self._publisher.parts(may_operate=self._visitors.may_operate(visitor))
         return HTMLResponse(document(parts))
 
     async def changes(self, request: Request) -> Response:
+        """Authorize the request, and stream dashboard updates. Answer 503 if too many streams are open."""
         visitor = await asyncio.to_thread(self._visitors.admit, request)
         if self._streams >= MAX_STREAMS:
             raise RefusedError(503, "Too many dashboard connections to this node.")
         return StreamingResponse(self._events(visitor), media_type="text/event-stream")
 
     async def plan(self, request: Request) -> Response:
+        """Authorize the request, and return the plan of a session's statement as HTML."""
         await asyncio.to_thread(self._visitors.admit, request)
         name = request.path_params["session"]
         return HTMLResponse(await asyncio.to_thread(plan_of, self._server.database, name))
 
     async def stop(self, request: Request) -> Response:
+        """Cancel a session's statement or kill the session, as the URL says, with the visitor's privileges."""
         check_origin(request)
         visitor = await asyncio.to_thread(self._visitors.admit, request)
         verb = _VERBS[request.url.path.rpartition("/")[2]]
@@ -171,6 +178,7 @@ def _static_route(file: Path) -> Route:
 
 
 async def _refuse(_: Request, error: Exception) -> Response:
+    """Convert a RefusedError to a plain-text HTTP response with its status and headers."""
     if not isinstance(error, RefusedError):
         raise error
     return PlainTextResponse(f"{error.message}\n", error.status, error.headers)

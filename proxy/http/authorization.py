@@ -155,6 +155,7 @@ def check_origin(request: Request) -> None:
 
 
 def _user_and_password(header: str) -> tuple[str, str]:
+    """Parse an HTTP Basic header into (user, password). Raises RefusedError (401) if it is malformed."""
     scheme, _, encoded = header.partition(" ")
     try:
         text = b64decode(encoded, validate=True).decode()
@@ -167,6 +168,7 @@ def _user_and_password(header: str) -> tuple[str, str]:
 
 
 def _is_ip_address(host: str) -> bool:
+    """Return whether a host is a literal IPv4 or IPv6 address, with or without brackets."""
     try:
         ip_address(host.strip("[]"))
     except ValueError:

@@ -26,10 +26,12 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
     open_connections: PendingConnections[HttpConnection] = PendingConnections()
 
     class HttpConnection(H11Protocol):
+        """This uvicorn connection enforces the connection limit and the idle timeout."""
         _answered: RequestResponseCycle | None = None
         _watch: asyncio.TimerHandle | None = None
 
         def connection_made(self, transport: Any) -> None:
+            """Register the client. At the limit, evict an idle connection, or else drop this one."""
             super().connection_made(transport)
             if len(open_connections) >= MAX_CONNECTIONS:
                 listening.refused += 1
@@ -46,6 +48,7 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
             self._watch = self.loop.call_later(IDLE_TIMEOUT_S, self._check_idle)
 
         def connection_lost(self, exc: Exception | None) -> None:
+            """Unregister the closed connection, and stop its idle timer."""
             super().connection_lost(exc)
             open_connections.leave(self)
             if self._watch is not None:

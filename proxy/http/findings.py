@@ -61,6 +61,7 @@ def find(snapshot: Snapshot) -> list[Finding]:
 
 
 def _server(snapshot: Snapshot) -> Iterator[Finding]:
+    """Yield a warning if the server is paused."""
     if snapshot.state["state"] == "paused":
         yield Finding(
             Level.WARNING, "This server is paused: statements are waiting", advice="Run RESUME to continue."
@@ -68,6 +69,7 @@ def _server(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _cluster(snapshot: Snapshot) -> Iterator[Finding]:
+    """Yield a critical finding if the cluster has no reachable majority or no primary."""
     nodes = [node for node in snapshot.nodes if node["status"] != "joining"]
     there = sum(node["status"] != "down" for node in nodes)
     lost_at = _last(snapshot.events, "lost")
@@ -84,6 +86,7 @@ def _cluster(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
+    """Yield a finding for each node that is unhealthy, or down without having been drained."""
     for node in snapshot.nodes:
         name = node["node"]
         if node["status"] == "down" and node["is_drained"]:
@@ -103,6 +106,7 @@ def _nodes(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _replicas(snapshot: Snapshot) -> Iterator[Finding]:
+    """Yield a warning for each reachable replica whose lag exceeds `MAX_LAG_S`."""
     for replica in snapshot.replicas:
         lag_s = replica["lag_s"]
         if replica["is_present"] and lag_s is not None and lag_s > MAX_LAG_S:
@@ -133,6 +137,7 @@ def _locks(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _alerts(snapshot: Snapshot) -> Iterator[Finding]:
+    """Yield a finding for each firing alert that is neither silenced nor covered by another check."""
     for alert in snapshot.alerts:
         is_silent = alert["silenced_until"] is not None or alert["name"] in _REDUNDANT_ALERTS
         if alert["state"] == "firing" and not is_silent:

@@ -62,6 +62,7 @@ class History:
             self._points.append(self._point(now, now - before[0], since(total, before[1])))
 
     def _point(self, now: float, length_s: float, step: StatementStats) -> Point:
+        """Compute a chart point from an interval's statement statistics and the current session states."""
         states = Counter(
             session_state(member, waits=False)
             for member in self._gateway.sessions.members()

@@ -45,6 +45,7 @@ def join(children: Iterable[Child]) -> Html:
 
 
 def _escaped(child: Child) -> str:
+    """Return a child as markup: plain text escaped, `Html` unchanged, and None as ""."""
     if child is None:
         return ""
     return child if isinstance(child, Html) else escape(child)

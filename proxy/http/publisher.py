@@ -34,6 +34,7 @@ class Publisher:
             return self._parts[may_operate]
 
     def _make(self) -> Mapping[bool, Mapping[str, Html]]:
+        """Take a snapshot and render the dashboard's parts, keyed by whether the viewer is an operator."""
         snapshot = self._observer.take()
         parts = parts_of(snapshot)
         return {False: parts, True: parts_of_operators(snapshot, parts)}

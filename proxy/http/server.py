@@ -56,6 +56,7 @@ class HttpServer:
         self._socket.close()
 
     def _run(self) -> None:
+        """Serve HTTP with uvicorn on this thread's own event loop, until `close` is called."""
         import asyncio
 
         import uvicorn
@@ -86,6 +87,7 @@ class HttpServer:
         closing = self._closing
 
         class Uvicorn(uvicorn.Server):
+            """This uvicorn server waits for `close` instead of polling for a shutdown."""
             async def main_loop(self) -> None:
                 """Wait for shutdown. This replaces uvicorn's loop, which polls ten times a second."""
                 closed = asyncio.wrap_future(closing)
@@ -111,6 +113,7 @@ class HttpServer:
 
 
 def _listen(address: Address) -> socket.socket:
+    """Return a TCP socket that listens on an address. Raises OperationalError if it cannot be bound."""
     try:
         family, kind, protocol, _, place = socket.getaddrinfo(
             address.host, address.port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE

@@ -86,6 +86,7 @@ def _check_type(field: pa.Field, column: str) -> None:
 
 
 def _check_values(column: pa.Array) -> None:
+    """Fully validate an Arrow column's buffers and values, allowing the time 24:00:00. Raises ValueError."""
     if not kinds.is_time64(column.type):
         column.validate(full=True)
         return

@@ -62,6 +62,7 @@ def rows_requests(rows: pa.RecordBatchReader, max_bytes: int, *, frames: bool) -
 
 
 def _split_to_fit(batch: pa.RecordBatch, max_bytes: int, frames: bool) -> Iterator[bytes]:
+    """Yield a batch's upload requests, halving it until each fits `max_bytes`. Raises if one row does not."""
     request = rows_request(stream_pieces([batch]), frames=frames)
     if len(request) <= max_bytes:
         yield request

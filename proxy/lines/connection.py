@@ -1,8 +1,7 @@
 """This module serves a line protocol client: TLS, login, and then its statements one at a time.
 
 Requests are answered in order, except for pings and cancels, which bypass the queue. Output from outside the worker is
-sent between lines and frames, never inside one. `requests.py` parses requests, `states.py` checks their order, and
-`replies.py` encodes replies.
+sent between lines and frames, never inside one. See also `requests.py`, `states.py` and `replies.py`.
 """
 
 from __future__ import annotations
@@ -52,7 +51,6 @@ MAX_LINE_BYTES = 16 << 20
 """A request has at most this size, or the server's message limit if that is lower."""
 
 DATABASE = "duckraft"
-"""Clients may use this name for the main database."""
 
 PROBE_S = 1.0
 """A client that has closed its sending side but awaits replies gets an empty line at this interval."""
@@ -97,11 +95,9 @@ class LinesConnection(Connection[Message]):
         self._exchange: Exchange | None = None
         self._user = ""
         self._identity = ""
-        """This is the identity of the role being authenticated."""
         self._jobs: deque[Job] = deque()
         self._jobs_lock = threading.Lock()
         self._sent: SentRows | None = None
-        """These rows were uploaded for the next statement."""
         self._held: HeldQuery | None = None
         self._may_hold = False
         self._is_subscribed = False
@@ -162,6 +158,7 @@ class LinesConnection(Connection[Message]):
         return True
 
     def _enqueued(self, request: requests.Request) -> Message:
+        """Register a statement request as a cancelable job and return that, or return any other request as is."""
         return self._new_job(request) if isinstance(request, requests.Statements) else request
 
     def _new_job(self, request: requests.Statements) -> Job:
@@ -341,6 +338,7 @@ class LinesConnection(Connection[Message]):
         self._welcome(answer.decode())
 
     def _welcome(self, scram: str | None) -> None:
+        """Complete a login: select the database, take a connection slot and send the welcome reply."""
         if self._login is not None:
             try:
                 self.server.databases.enter(self, self._login.database or DATABASE, (DATABASE,))
@@ -374,6 +372,7 @@ class LinesConnection(Connection[Message]):
     # Uploaded rows.
 
     def _reply_undefined(self, request: requests.Undefined) -> None:
+        """Reply with those of the requested names that match no table or view."""
         try:
             self.send(replies.undefined(request.id, self.session.undefined(request.names)))
         except Error as error:
@@ -476,6 +475,7 @@ class LinesConnection(Connection[Message]):
         )
 
     def _fetch(self, job: Job) -> None:
+        """Send the held query's remaining rows, or rerun it as Arrow if requested, and then discard it."""
         held = self._held
         if held is None or held.id != job.request.id:
             raise QueryCanceledError(
@@ -493,6 +493,7 @@ class LinesConnection(Connection[Message]):
             self._release()
 
     def _release(self) -> None:
+        """Close and discard the query that is held for a fetch, if any."""
         held, self._held = self._held, None
         if held is not None:
             held.result.close()
@@ -589,6 +590,7 @@ def _stopping() -> QueryCanceledError:
 
 
 def _known(count: int) -> int | None:
+    """Return a row count, or None if it is negative, which means unknown."""
     return count if count >= 0 else None
 
 

@@ -98,6 +98,7 @@ class Splitter:
         return found
 
     def _lines(self, data: bytes) -> list[bytes]:
+        """Return the lines that these bytes complete, and buffer the rest. Raises if a line is too long."""
         *lines, rest = data.split(b"\n")
         if lines and self._begun:
             lines[0] = b"".join((self._begun, lines[0]))
@@ -108,6 +109,7 @@ class Splitter:
         return lines
 
     def _refuse_line(self) -> NoReturn:
+        """Discard the partial line, and raise OperationalError (54000) because it exceeds the size limit."""
         self._begun.clear()
         raise OperationalError(
             f"line exceeds the limit of {self.max_bytes:,} bytes",
@@ -116,6 +118,7 @@ class Splitter:
         )
 
     def _allocate(self, length: int) -> Frame:
+        """Allocate the buffer for a frame's body. Raises OperationalError if it exceeds the limit or memory."""
         limit = min(self.max_bytes, _MAX_FRAME_BYTES)
         if length > limit:
             raise OperationalError(

@@ -23,8 +23,7 @@ AHEAD_BYTES = 1 << 20
 
 
 class HeldQuery:
-    """A `HeldQuery` keeps a request's query, whose result starts out unread. `since` marks the state before it
-    began."""
+    """A `HeldQuery` keeps a query and its initially unread result. `since` marks the state before it began."""
 
     def __init__(self, identifier: Id, session: Session, result: Result, since: VersionStamp) -> None:
         self.id = identifier
@@ -66,6 +65,7 @@ class HeldQuery:
             return str(duck.rows(connection, "SELECT system.main.current_setting('TimeZone')")[0][0])
 
     def _may_repeat(self) -> bool:
+        """Return whether the query can be rerun as Arrow with the same rows, while its first result stays open."""
         session, result = self._session, self.result
         # The first result must survive until the second run begins. Without its own connection, it would be read in
         # full.

@@ -153,21 +153,26 @@ def _given(payload: Notice | Violated) -> dict[str, Any]:
 
 
 def _id(identifier: Id) -> str:
+    """Return a reply's JSON member `"id":…,` with its comma, or "" if the request has no ID."""
     return "" if identifier is None else f'"id":{_dump(identifier)},'
 
 
 @lru_cache(maxsize=512)
 def _columns(columns: tuple[Column, ...]) -> str:
+    """Return the JSON array of column names and types for a result header, from a cache."""
     return _described(columns)
 
 
 def _described(columns: tuple[Column, ...]) -> str:
+    """Encode columns as a JSON array of objects with a name and a type."""
     return _dump([{"name": column.name, "type": column.type} for column in columns])
 
 
 def _dump(value: Any) -> str:
+    """Serialize a value as compact JSON, without escaping non-ASCII characters."""
     return json.dumps(value, ensure_ascii=False, separators=(",", ":"))
 
 
 def _line(value: dict[str, Any]) -> bytes:
+    """Encode a reply object as one line of UTF-8 JSON."""
     return f"{_dump(value)}\n".encode()

@@ -157,6 +157,7 @@ class Reader:
         return [request for one in self.splitter.feed(data) if (request := self._request(one)) is not None]
 
     def _request(self, received: bytes | Frame) -> Request | None:
+        """Convert a frame to an upload, or parse a line (None if blank). Raises OperationalError for HTTP."""
         if isinstance(received, Frame):
             return Rows(received)
         if b" HTTP/1." in received and _HTTP.fullmatch(received):
@@ -205,6 +206,7 @@ def read_line(line: bytes) -> Request | None:
 
 
 def _no_constant(name: str) -> NoReturn:
+    """Raise ValueError for NaN and Infinity, which Python's JSON parser would otherwise accept."""
     raise ValueError(f"{name} is not valid JSON")
 
 
@@ -212,6 +214,7 @@ _decoder = json.JSONDecoder(parse_constant=_no_constant)
 
 
 def _read_object(fields: dict[str, Any]) -> Request:
+    """Convert a JSON object to the request that its key selects, or to `Malformed` if it is invalid."""
     identifier = fields.get("id")
     if not _is_id(identifier):
         return Malformed(
@@ -230,13 +233,14 @@ def _read_object(fields: dict[str, Any]) -> Request:
 
 
 def _is_id(value: Any) -> bool:
+    """Return whether a value is a valid request ID: None, an integer or a short string."""
     if isinstance(value, str):
         return len(value) <= MAX_ID_CHARACTERS
     return value is None or (isinstance(value, int) and not isinstance(value, bool))
 
 
 def read_parameters(given: Any) -> list[Any] | dict[str, Any] | None:
-    """Return the values of "params". Raises errors.Error."""
+    """Decode a request's "params" into a list or dict of Python values, or None. Raises errors.Error."""
     match given:
         case None:
             return None
@@ -248,6 +252,7 @@ def read_parameters(given: Any) -> list[Any] | dict[str, Any] | None:
 
 
 def _statements(fields: dict[str, Any]) -> Statements:
+    """Parse an `sql` request with its parameters and result format options. Raises errors.Error."""
     sql, parameters = _text(fields, "sql"), read_parameters(fields.get("params"))
     per_line = fields.get("rows_per_line", 1)
     if isinstance(per_line, bool) or not isinstance(per_line, int) or per_line < 1:
@@ -265,6 +270,7 @@ def _statements(fields: dict[str, Any]) -> Statements:
 
 
 def _fetch(fields: dict[str, Any]) -> Fetch:
+    """Parse a `fetch` request for held rows, which cannot ask for lossless Arrow. Raises errors.Error."""
     options = _statements({**fields, "sql": ""})
     if options.arrow == LOSSLESS:
         raise _protocol_error(f'buffered rows can be fetched only as values or as "{PLAIN}" Arrow')
@@ -274,6 +280,7 @@ def _fetch(fields: dict[str, Any]) -> Fetch:
 
 
 def _flag(fields: dict[str, Any], name: str) -> bool:
+    """Return a request's Boolean field, or False if it is absent. Raises ProgrammingError for other types."""
     value = fields.get(name, False)
     if not isinstance(value, bool):
         raise _protocol_error(f'"{name}" must be true or false')
@@ -281,6 +288,7 @@ def _flag(fields: dict[str, Any], name: str) -> bool:
 
 
 def _arrow(fields: dict[str, Any]) -> str:
+    """Return the Arrow format that a request asks for: PLAIN, LOSSLESS, or "" for JSON values."""
     arrow = fields.get("arrow", "")
     if arrow is True:
         return LOSSLESS  # Nodes use this form, including those of earlier versions.
@@ -290,12 +298,14 @@ def _arrow(fields: dict[str, Any]) -> str:
 
 
 def _rows(fields: dict[str, Any]) -> Rows:
+    """Parse a `rows` request, which uploads Arrow data as base64, without validating the data."""
     rows = fields["rows"]
     # Invalid data is reported to the statement that reads the rows.
     return Rows(rows.encode() if isinstance(rows, str) else b"?")
 
 
 def _undefined(fields: dict[str, Any]) -> Undefined:
+    """Parse an `undefined` request, which asks which names match no table. Raises ProgrammingError."""
     names = fields["undefined"]
     if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
         raise _protocol_error('"undefined" must be an array of names')
@@ -303,6 +313,7 @@ def _undefined(fields: dict[str, Any]) -> Undefined:
 
 
 def _cancel(fields: dict[str, Any]) -> Cancel:
+    """Parse a `cancel` request, which has an ID, or true for the running one. Raises ProgrammingError."""
     if fields["cancel"] is True:
         return Cancel(None)
     if fields["cancel"] is None or not _is_id(fields["cancel"]):
@@ -311,6 +322,7 @@ def _cancel(fields: dict[str, Any]) -> Cancel:
 
 
 def _ping(fields: dict[str, Any]) -> Ping:
+    """Parse a `ping` request, whose token must be a short scalar. Raises ProgrammingError."""
     token = fields["ping"]
     if isinstance(token, dict | list) or (isinstance(token, str) and len(token) > MAX_ID_CHARACTERS):
         raise _protocol_error(
@@ -320,6 +332,7 @@ def _ping(fields: dict[str, Any]) -> Ping:
 
 
 def _login(fields: dict[str, Any]) -> Login:
+    """Parse a `login` request. Raises errors.Error if it is malformed or for another protocol version."""
     login = fields["login"]
     if not isinstance(login, dict):
         raise _protocol_error('"login" must be an object')
@@ -340,6 +353,7 @@ def _login(fields: dict[str, Any]) -> Login:
 
 
 def _text(fields: dict[str, Any], name: str, default: Any = ...) -> Any:
+    """Return a request's string field, or `default` if absent. Raises for other types and zero bytes."""
     value = fields.get(name, default)
     if value is not default and not isinstance(value, str):
         raise _protocol_error(f'"{name}" must be a string')
@@ -349,6 +363,7 @@ def _text(fields: dict[str, Any], name: str, default: Any = ...) -> Any:
 
 
 def _protocol_error(message: str) -> ProgrammingError:
+    """Return the error for a malformed request (08P01), with a pointer to the specification."""
     return ProgrammingError(
         message, sqlstate="08P01", hint="See docs/specifications/line-protocol.md for the request format."
     )

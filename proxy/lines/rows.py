@@ -129,6 +129,7 @@ class RowDecoder:
 
     @cached_property
     def _typed(self) -> Callable[[bytes], list[Row]]:
+        """Return a fast msgspec function that decodes a line of rows, converting the types of `_READ_AS`."""
         from msgspec.json import Decoder
 
         row = tuple(_READ_AS[one.name] | None if one.name in _READ_AS else Any for one in self._types)
@@ -175,11 +176,13 @@ def are_cacheable(columns: tuple[Column, ...]) -> bool:
 
 @lru_cache(maxsize=512)
 def _remembered_encoder(columns: tuple[Column, ...]) -> RowEncoder:
+    """Return a JSON row encoder for these columns from an LRU cache."""
     return RowEncoder(columns)
 
 
 @lru_cache(maxsize=512)
 def _remembered_decoder(columns: tuple[Column, ...]) -> RowDecoder:
+    """Return a JSON row decoder for these columns from an LRU cache."""
     return RowDecoder(columns)
 
 
@@ -213,22 +216,27 @@ def _writer(kind: Type) -> Convert | None:
 
 
 def _write(convert: Convert | None, value: Any) -> Any:
+    """Apply a converter to a value, or return the value unchanged if either is None."""
     return value if value is None or convert is None else convert(value)
 
 
 def _write_list(convert: Convert | None, value: Sequence[Any]) -> Any:
+    """Convert the non-NULL elements of a list to their JSON form."""
     return value if convert is None else [None if one is None else convert(one) for one in value]
 
 
 def _write_members(converts: list[Convert | None], value: Sequence[Any]) -> Any:
+    """Convert each member of a tuple with its own converter, to or from JSON, and return a list."""
     return [_write(convert, one) for convert, one in zip(converts, value, strict=True)]
 
 
 def _write_struct(converts: dict[str, Convert | None], value: dict[str, Any]) -> Any:
+    """Convert each field of a struct with its own converter, to or from JSON."""
     return {name: _write(converts[name], one) for name, one in value.items()}
 
 
 def _write_map(key: Convert | None, item: Convert | None, is_nested: bool, value: dict[Any, Any]) -> Any:
+    """Convert a MAP value to a JSON list of [key, value] pairs."""
     pairs = zip(value["key"], value["value"], strict=True) if is_nested else value.items()
     return [[_write(key, one), _write(item, other)] for one, other in pairs]
 
@@ -281,10 +289,12 @@ def _read_temporal(read: Callable[[str], Any], text: str) -> Any:
 
 
 def _read_list(convert: Convert | None, value: list[Any]) -> list[Any]:
+    """Convert the non-null elements of a JSON array to Python values."""
     return value if convert is None else [None if one is None else convert(one) for one in value]
 
 
 def _read_map(key: Convert | None, item: Convert | None, is_nested: bool, value: list[Any]) -> dict[Any, Any]:
+    """Convert JSON [key, value] pairs to a dict, or for nested keys to a dict of key and value lists."""
     keys = [_write(key, one) for one, _ in value]
     items = [_write(item, other) for _, other in value]
     return {"key": keys, "value": items} if is_nested else dict(zip(keys, items, strict=True))
@@ -325,6 +335,7 @@ _OPEN = frozenset({"STRUCT", "TUPLE", "LIST", "MAP"})
 
 
 def _read_open(kind: Type, value: Any) -> Any:
+    """Decode a STRUCT, TUPLE, LIST or MAP whose elements are self-describing. Raises ValueError."""
     match kind.name, value:
         case "STRUCT", dict():
             return {name: read_described(one) for name, one in value.items()}
@@ -385,12 +396,14 @@ def _read_strictly(kind: Type, value: Any) -> Any:
 
 
 def _require(value: Any, *kinds: type) -> Any:
+    """Return a value if it has one of these types, and otherwise raise ValueError. A bool is not an int."""
     if not isinstance(value, kinds) or (isinstance(value, bool) and bool not in kinds):
         raise ValueError("wrong format")
     return value
 
 
 def _read_integer(name: str, value: Any) -> int:
+    """Parse a JSON number or string as an integer. Raises DataError if it is out of range for the type."""
     _require(value, int, str)
     read = int(value)
     bits, signed = values.INTEGER_BITS[name]
@@ -400,6 +413,7 @@ def _read_integer(name: str, value: Any) -> int:
 
 
 def _read_decimal(kind: Type, value: Any) -> Decimal:
+    """Parse a decimal at its type's scale. Raises DataError instead of rounding or overflowing."""
     _require(value, int, str)
     read = Decimal(value)
     if not kind.numbers:

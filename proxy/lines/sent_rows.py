@@ -61,6 +61,7 @@ class SentRows:
         self._file.close()
 
     def _keep(self, stream: bytes | Frame) -> None:
+        """Buffer an Arrow stream, after validating it if untrusted and checking that its schema matches."""
         if self._is_trusted:
             schema = _schema_of(stream)
         else:
@@ -77,6 +78,7 @@ class SentRows:
         self._file.write(stream)
 
     def _batches(self) -> Iterator[pa.RecordBatch]:
+        """Read the buffered Arrow streams from the start, and yield their batches."""
         try:
             self._file.seek(0)
             while length := self._file.read(_LENGTH_BYTES):

@@ -134,7 +134,7 @@ def read_blob(text: str) -> bytes:
 
 
 def described_parameters(parameters: Parameters) -> Any:
-    """Encode each parameter of a statement with `described`."""
+    """Encode a statement's parameters as a list or dict of self-describing JSON values, or None."""
     if parameters is None:
         return None
     if type(parameters) is not list and isinstance(parameters, Mapping):
@@ -164,10 +164,12 @@ def described(value: Any) -> Any:
 
 
 def _typed(name: str, write: Callable[[Any], Any]) -> Callable[[Any], Any]:
+    """Return an encoder that wraps the output of `write` as `{"type": name, "value": …}`."""
     return lambda value: {"type": name, "value": write(value)}
 
 
 def _integer(value: int) -> Any:
+    """Encode an integer as a JSON number, or as a typed string if it needs 54 to 128 bits."""
     if -SAFE_INTEGER <= value <= SAFE_INTEGER:
         return value
     for name in ("BIGINT", "UBIGINT", "HUGEINT", "UHUGEINT"):
@@ -178,19 +180,23 @@ def _integer(value: int) -> Any:
 
 
 def _double(value: float) -> Any:
+    """Encode a float as a JSON number, or as a typed string if it is NaN or infinite."""
     return float(value) if isfinite(value) else {"type": "DOUBLE", "value": double(value)}
 
 
 def _timestamp(value: datetime) -> Any:
+    """Encode a datetime as a typed ISO 8601 value: TIMESTAMP, WITH TIME ZONE if it has one."""
     kind = "TIMESTAMP" if value.tzinfo is None else "TIMESTAMP WITH TIME ZONE"
     return {"type": kind, "value": value.isoformat()}
 
 
 def _time(value: time) -> Any:
+    """Encode a time as a typed ISO 8601 value: TIME, WITH TIME ZONE if it has one."""
     return {"type": "TIME" if value.tzinfo is None else "TIME WITH TIME ZONE", "value": value.isoformat()}
 
 
 def _dict(value: dict[Any, Any]) -> Any:
+    """Encode a dict as a self-describing STRUCT if all its keys are strings, and otherwise as a MAP."""
     if all(isinstance(key, str) for key in value):
         return {"type": "STRUCT", "value": {key: described(part) for key, part in value.items()}}
     return {"type": "MAP", "value": [[described(key), described(part)] for key, part in value.items()]}

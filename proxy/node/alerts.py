@@ -42,6 +42,7 @@ class SharedAlerts:
         watch.is_on_duty = lambda: is_alert_evaluator(cluster)
 
     def _origin(self) -> Origin:
+        """Return the sender of alert notifications: the cluster's name or else its ID, and this node's name."""
         me = self._links.me
         name = with_defaults(self._duties.state.texts)["cluster_name"]
         return Origin(me.cluster if name == UNNAMED else name, me.name)
@@ -54,6 +55,7 @@ class SharedAlerts:
                 self._links.send(member.number, CHANNEL, message)
 
     def _receive(self, sender: int, message: bytes) -> None:
+        """Adopt the alert state that another node has broadcast, or log a warning if it is invalid."""
         try:
             self._watch.adopt(decode(message))
         except (ValueError, msgspec.ValidationError) as error:

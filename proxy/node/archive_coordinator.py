@@ -84,7 +84,7 @@ class ArchiveCoordinator:
         self._repeating.close()
 
     def look(self) -> None:
-        """Run one round of archive coordination, if this node is the primary."""
+        """On the primary, advance the groups' archives and archive the outline, or turn archiving off in them."""
         if not cluster_of(self._gateway).is_primary:
             self._heard, self._turned_off, self._recorded = {}, set(), None
         elif not self._gateway.catalog.archive.location:
@@ -183,6 +183,7 @@ class ArchiveCoordinator:
                 )
 
     def _request(self, guest: Guest, request: ArchiveRequest) -> Status:
+        """Send an archive request to a group and return its status, remembering that or the error raised."""
         id_ = guest.group.id
         try:
             status = request_archive(guest, request)
@@ -193,6 +194,7 @@ class ArchiveCoordinator:
         return status
 
     def _turn_off(self) -> None:
+        """Tell each group that has not yet confirmed it to stop archiving, ignoring errors."""
         for guest in self._groups.guests():
             if guest.group.id not in self._turned_off:
                 with suppress(Error):
@@ -228,6 +230,7 @@ class ArchiveCoordinator:
             expire_outlines(timeline)
 
     def _outline(self) -> Outline:
+        """Return the cluster's explicit settings and its replication groups, as the archive records them."""
         groups: Sequence[GroupOutline] = [
             GroupOutline(one.name, one.id, len(one.nodes), one.is_formed) for one in self._groups.known()
         ]
@@ -237,6 +240,7 @@ class ArchiveCoordinator:
 
 
 def _reached_us(status: Status) -> int:
+    """Return the time up to which an archive can be restored, or 0 if it has gaps or no base backup."""
     return status.until_us if status.backup_us and not status.gaps else 0
 
 
@@ -246,6 +250,7 @@ def _is_transient(error: Error) -> bool:
 
 
 def _group_error(guest: Guest, why: str, sqlstate: str) -> OperationalError:
+    """Return the error that a replication group could not be archived, with the reason."""
     return OperationalError(
         f'could not archive the group "{guest.group.name}": {why}',
         sqlstate=sqlstate,

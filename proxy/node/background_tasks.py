@@ -123,6 +123,7 @@ class BackgroundTasks:
         return self._coordination.leader()
 
     def _catalog_formats(self) -> dict[str, int | None]:
+        """Return the newest catalog format that each other node supports, by name, with None if unknown."""
         names = {member.number: member.name for member in self.state.members}
         numbers = {*names, *self._replica.journal.driver.status().membership.members}
         formats = self.reports.catalog_formats(numbers - {self._links.me.number})
@@ -167,6 +168,7 @@ class BackgroundTasks:
             trim_malloc()
 
     def _note_events(self, members: Sequence[Member], heard: Mapping[int, ReceivedReport]) -> None:
+        """Record cluster events for changes in the nodes' liveness and reports, and for a missing primary."""
         self.events.compare(
             {member.name for member in members if self.detector.is_there(member.number)},
             heard,
@@ -175,6 +177,7 @@ class BackgroundTasks:
         )
 
     def _report(self) -> Report:
+        """Build this node's status report for the others: its role, log position, health, load and versions."""
         status, replica = self._replica.journal.driver.status(), self._replica
         health, ailments = self._health.state(
             status, is_full=replica.is_full, slack_s=self.detector.slack_s()
@@ -205,6 +208,7 @@ class BackgroundTasks:
         )
 
     def _maintain_store(self) -> None:
+        """Maintain the external coordination store, and record an event when it fails or recovers."""
         replicas = self._replica.journal.driver.status().membership.members
         trouble = self._coordination.maintain(replicas if self._replica.is_primary else None)
         if bool(trouble) != bool(self._store_trouble):
@@ -215,10 +219,12 @@ class BackgroundTasks:
         self._store_trouble = trouble
 
     def _take_settings(self) -> None:
+        """Apply updated cluster settings, and then the recovery strategy if this node returns from a failure."""
         self._apply_settings()
         self._recover()
 
     def _apply_settings(self) -> None:
+        """Pass the cluster's replication mode, heartbeat interval and failure timeout to the Raft log."""
         settings, journal = self.state.settings, self._replica.journal
         journal.ack_policy.mode = settings.replication_mode
         journal.driver.set_times(settings.heartbeat_interval_s, settings.failure_timeout_s)

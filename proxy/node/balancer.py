@@ -74,7 +74,7 @@ class Balancer:
         self._looking.close()
 
     def look(self) -> None:
-        """Run one round, and wait for any statement that it starts."""
+        """On the primary, measure or rebalance as `balancing` says, and wait for any statement that starts."""
         settings, now_s = self._cluster.configuration(), self._clock()
         if not self._database.gateway.accepts_writes or settings["balancing"] == "off":
             self._seen, self._patience = None, AdviceScheduler()
@@ -89,12 +89,14 @@ class Balancer:
             log.debug("balancer is waiting: %s", error.message)
 
     def _watch(self, now_s: float, interval_s: float) -> None:
+        """Measure the cluster every tenth interval without acting, so that `'advise'` mode can see trends."""
         if self._seen != "advise":
             self._seen, self._measured_s = "advise", now_s
         if now_s - self._measured_s >= _FOR_TRENDS * interval_s:
             self._measure(now_s)
 
     def _balance(self, now_s: float, interval_s: float) -> None:
+        """Measure the cluster if due, and finish an interrupted replica move or apply one recommendation."""
         groups = self._database.gateway.groups
         nodes = [(node.name, node.state, node.is_present) for node in self._cluster.nodes()]
         seen = nodes, None if groups is None else groups.names(), self._cluster.configuration()
@@ -123,6 +125,7 @@ class Balancer:
                 self._patience.followed(advice, self._acted_s)
 
     def _measure(self, now_s: float) -> State:
+        """Survey the cluster and return its state for rebalancing advice, noting the time of the measurement."""
         from duckraft.engine.admin.measurements.survey import (
             survey,
         )  # Imported lazily: a node starts faster without the parser.
@@ -131,6 +134,7 @@ class Balancer:
         return survey(self._database.gateway).state
 
     def _tasks(self) -> list[Task]:
+        """Return the resharding tasks that have not finished."""
         return self._database.gateway.catalog.resharding.unfinished
 
     def _finish(self, move: Move) -> None:

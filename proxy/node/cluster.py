@@ -182,6 +182,7 @@ class NodeCluster:
             )
 
     def _is_too_old(self, consistency: Consistency, max_staleness_s: float) -> bool:
+        """Return whether this replica's staleness exceeds the cluster's lag limit or a bounded read's own."""
         limit_s = self._state.settings.replica_lag_limit_s
         if consistency is Consistency.BOUNDED:
             limit_s = max_staleness_s if limit_s is None else min(limit_s, max_staleness_s)
@@ -290,6 +291,7 @@ class NodeCluster:
         return self._hand_over(primary, None if target is None else target.number, timeout_s)
 
     def _hand_over(self, primary: int, number: int | None, timeout_s: float) -> str:
+        """Make the primary transfer leadership to node `number` (None for any), and return the new one's name."""
         if primary == self._links.me.number:
             self._duties.leadership.hand_over(number, timeout_s)
         else:
@@ -425,10 +427,12 @@ class NodeCluster:
             )
 
     def _started_at(self, member: Member) -> float | None:
+        """Return the Unix time at which a node last started, or None if there is no report from it."""
         heard = self._reports.heard().get(member.number)
         return None if heard is None else heard.report.started_at
 
     def _member(self, name: str) -> Member:
+        """Return the cluster member with this name. Raises ProgrammingError if there is none."""
         for member in self._state.members:
             if member.name == name:
                 return member
@@ -439,30 +443,36 @@ class NodeCluster:
     # Handlers for requests from other nodes.
 
     def _answer_hand_over(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Transfer this node's leadership at another node's request, and send an empty reply."""
         target, timeout_s = json.loads(request)
         self._duties.leadership.hand_over(target, timeout_s)
         return [b""]
 
     def _answer_repair(self, peer: Peer, _: bytes) -> Iterable[bytes]:
+        """Abandon the local replica at another node's request, so that it is copied again from the primary."""
         self._replica.give_up(f"repair requested by node {peer.node.name}")
         return [b""]
 
     def _answer_restart(self, peer: Peer, _: bytes) -> Iterable[bytes]:
+        """Record an event and restart this node, at another node's request."""
         self._duties.events.note_node("restart", self.node, f"restarts at the request of {peer.node.name}")
         self._restart()
         return [b""]
 
     def _answer_mark(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Append the log record at which all replicas take their checksums, at another node's request."""
         self._replica.journal.append(Record(Kind.MARK, request.decode()))
         return [b""]
 
     def _answer_checksums(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Wait for this replica's checksums of a run, and reply with them and their log position."""
         run, timeout_s = json.loads(request)
         position, checksums = self._replica.checksums.result(run, timeout_s)
         return [b"%d\n" % position, encode(checksums)]
 
 
 def _no_primary(what: str = "there is no primary to hand over leadership") -> OperationalError:
+    """Return the retryable error (57P03) for a failover that finds or leaves no primary."""
     return OperationalError(
         what,
         sqlstate="57P03",

@@ -60,12 +60,14 @@ class ClusterState:
         return with_defaults({name: text for name, text in self.texts.items() if name in CLUSTER_SETTINGS})
 
     def _use(self, configuration: Configuration) -> None:
+        """Adopt the store's cluster settings. If their version went back, first check the store for data loss."""
         if configuration.version < self._version:
             self._coordination.check()  # The store may have lost changes that will be restored.
         self._version, self.texts = configuration.version, configuration.settings
         self.settings = ClusterSettings.of(self.texts)
 
     def _note_members(self, presences: tuple[Presence, ...]) -> None:
+        """Adopt the store's member list, and record an event for each node that has joined or left."""
         members = _members(presences)
         names, known = {one.name for one in members}, {one.name for one in self.members}
         if known - names:
@@ -78,4 +80,5 @@ class ClusterState:
 
 
 def _members(presences: Sequence[Presence]) -> Sequence[Member]:
+    """Return the members from the store's presence records, whether present or not."""
     return tuple(one.member for one in presences)

@@ -105,6 +105,7 @@ class RaftCoordination(Coordination):
         self.members = Membership(self.store)
 
     def leader(self) -> int | None:
+        """Return the number of the node that leads the store's Raft group, or None if none is known."""
         return self.node.status().leader
 
     def check(self) -> None:
@@ -115,16 +116,22 @@ class RaftCoordination(Coordination):
         return ""
 
     def change_membership(self, change: group.Change, timeout_s: float) -> None:
+        """Change the members of the store's Raft group, and wait for the commit. Raises StoreUnavailableError."""
         self.node.change_membership(change, timeout_s)
 
     def presence(self, member: Member) -> AbstractContextManager[Callable[[], bool]]:  # noqa: ARG002
-        """Track contact without a lease, whose renewals would keep the Raft log from quiescing."""
+        """Return a context manager that yields a test for whether the store has a known leader.
+
+        It takes no lease, whose renewals would keep the Raft log from quiescing.
+        """
         return nullcontext(lambda: self.leader() is not None)
 
     def server(self) -> Node:
+        """Return this node's Raft server for the coordination store."""
         return self.node
 
     def hand_over(self) -> None:
+        """If this node leads the store, pass leadership to the most up-to-date voter, and wait briefly."""
         status = self.node.status()
         others = {
             number: match for number, match in status.matches.items() if number in status.membership.voters
@@ -134,5 +141,6 @@ class RaftCoordination(Coordination):
             until(lambda: not self.node.status().leads, _LEAVE_S, _POLL_S)
 
     def close(self) -> None:
+        """Close the store and stop its Raft server."""
         self.store.close()
         self.node.close()

@@ -138,7 +138,10 @@ class Data:
         return any(at is not None and time.monotonic() - at < _COMING_S for at in heard)
 
     def _fail(self, why: Error) -> None:
-        """Handle a fatal error of the replica. The Raft log keeps running until `close`."""
+        """Report a fatal error of the replica, first becoming a learner if it needs a new copy of the files.
+
+        The Raft log keeps running until `close`.
+        """
         if isinstance(why, BaseBackupNeededError):
             others = self.journal.driver.status().membership.members - {self._links.me.number}
             if others:

@@ -51,7 +51,7 @@ class NodeDirectory:
     def __init__(
         self, path: Path, lock: int, identity: NodeIdentity, addresses: Mapping[int, str], uses_etcd: bool
     ) -> None:
-        """Use `open`."""
+        """Take over a locked directory and mark the node as running. Callers use `open`."""
         self.path = path
         self.identity = identity
         self.uses_etcd = uses_etcd
@@ -178,6 +178,10 @@ def make_directory(path: Path) -> None:
 
 
 def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
+    """Return the identity, member addresses and etcd flag in `node.json`, creating it for a new node.
+
+    Raises OperationalError if the file is unreadable or belongs to a node with another name.
+    """
     file = path / FILE_NAME
     if not file.exists():
         identity = NodeIdentity("", JOINING, name, secrets.token_hex(16))
@@ -212,6 +216,7 @@ def _read(path: Path, name: str) -> tuple[NodeIdentity, dict[int, str], bool]:
 
 
 def _write(path: Path, identity: NodeIdentity, addresses: Mapping[int, str], uses_etcd: bool) -> None:
+    """Atomically replace `node.json` with the node's identity, member addresses and etcd flag."""
     fields = {
         "format": FORMAT,
         "cluster": identity.cluster,

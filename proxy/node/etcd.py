@@ -86,6 +86,7 @@ def cluster_to_join(etcd: Store) -> str:
 
 
 def _retry_until_available(ask: Callable[[], _Answer]) -> _Answer:
+    """Return the result of an etcd request, retrying for as long as etcd is unavailable."""
     logged = ""
     while True:
         try:
@@ -125,10 +126,12 @@ class EtcdCoordination(Coordination):
         return None
 
     def check(self) -> None:
+        """Raise StoreUnavailableError if etcd is unreachable or has lost keys of this cluster."""
         if not self._copied.is_whole(timeout_s=_ANSWER_S):
             raise StoreUnavailableError("etcd has lost keys of this cluster", hint=_PUT_BACK)
 
     def maintain(self, replicas: Collection[int] | None) -> str:
+        """Return why etcd is unusable, or "" if it is usable. The primary first restores any lost keys."""
         try:
             if self._copied.is_whole(timeout_s=_ANSWER_S):
                 return ""
@@ -155,6 +158,7 @@ class EtcdCoordination(Coordination):
 
     @contextmanager
     def presence(self, member: Member) -> Iterator[Callable[[], bool]]:
+        """Announce a member under a renewed etcd lease, and yield a test for whether the lease is alive."""
         with RenewedLease(self.store, _LEASE_S) as lease:
             self.members.announce(member, lease)
             yield lease.is_alive
@@ -167,6 +171,7 @@ class EtcdCoordination(Coordination):
 
 
 def _another_cluster() -> ProgrammingError:
+    """Return the error for an etcd prefix that belongs to a different cluster."""
     return ProgrammingError(
         "the keys in etcd belong to a different cluster",
         sqlstate="22023",
@@ -175,4 +180,5 @@ def _another_cluster() -> ProgrammingError:
 
 
 def _described(error: Error) -> str:
+    """Return an error's message, followed by its detail in parentheses if it has one."""
     return error.message + (f" ({error.detail})" if error.detail else "")

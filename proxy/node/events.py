@@ -82,6 +82,7 @@ class Events:
         self._compare_primary(heard, vacant_s)
 
     def _compare_primary(self, heard: Mapping[int, ReceivedReport], vacant_s: float) -> None:
+        """Record an event if the cluster has lost its primary, regained one, or has a different one."""
         if vacant_s > _VACANT_S and self._primary and not self._is_vacant:
             self._is_vacant = True
             self.note_node(

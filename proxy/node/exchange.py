@@ -73,6 +73,7 @@ class Exchange:
         return read_pieces(self._pieces(offer, part) for offer in offers)
 
     def _pieces(self, offer: Offer, part: int) -> Iterator[bytes]:
+        """Yield the encoded pieces of one partition of an offer, from this node or over the network."""
         if (own := self._offered.get(offer.name)) is not None:
             yield from own.pieces(part)
             return
@@ -98,17 +99,20 @@ class Exchange:
         return next(answer), answer
 
     def _keep(self, place: str, connection: socket.socket) -> None:
+        """Keep a connection to a node for reuse, or close it if one to that address is already idle."""
         with self._lock:
             if self._idle.setdefault(place, connection) is not connection:
                 connection.close()
 
     def _dialer(self) -> Links:
+        """Return the links for connecting to nodes of other groups, creating them on first use."""
         with self._lock:
             if self._outside is None:
                 self._outside = self._links.outside()
             return self._outside
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Stream one partition of offered rows to another node. Raises if the offer does not exist."""
         from duckraft.engine.gateway.results.shuffle_output import rows_unavailable_error
 
         name, part = json.loads(request)

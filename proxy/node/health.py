@@ -69,6 +69,7 @@ class Health:
         return max(0, 100 - sum(cost for cost, _ in ailments)), tuple(what for _, what in ailments)
 
     def _probe(self) -> None:
+        """Check the machine and run a trivial query, and store any problems for the health score."""
         try:
             self._outside = host_health_problems(self._gateway)
             with self._gateway.internal_connection(about_rows=False) as connection:

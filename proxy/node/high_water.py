@@ -54,6 +54,7 @@ class HighWaterMarks:
                 list(pool.map(self._ask, addresses))
 
     def _ask(self, address: str) -> None:
+        """Fetch and merge the high-water marks that one member remembers. A failure is only logged."""
         try:
             payload = json.loads(b"".join(self._links.ask(address, _SERVICE, b"", _ANSWER_S)))
             for number, marks in payload.items():

@@ -33,7 +33,7 @@ log = logging.getLogger("duckraft.node")
 
 
 class Group(Protocol):
-    """A Raft group to which all members belong."""
+    """A `Group` is a Raft group to which all members belong."""
 
     def change_membership(self, change: Change, timeout_s: float) -> None:
         """Wait until a membership change is committed. Raises StoreUnavailableError."""
@@ -63,6 +63,7 @@ class Admission:
         self._uses_etcd, self._coordination = uses_etcd, coordination
 
     def _answer(self, peer: Peer, request: bytes) -> Iterable[bytes]:
+        """Register a joining node as a learner, and reply with the cluster ID, its number and all addresses."""
         if self._coordination is None:
             raise OperationalError(
                 "the remote node is not a member of a cluster yet", sqlstate="57P03", retryable=True

@@ -114,6 +114,7 @@ class Leadership:
                 until(is_over, _DRAIN_S)
 
     def _target(self, to: int | None, timeout_s: float) -> int:
+        """Return the node to hand leadership to: `to`, or the best successor. Raises unless it is a voter."""
         if to is None:
             until(lambda: self._successor() or not self._awaits_report(), min(timeout_s, _FIRST_REPORT_S))
         target = self._successor() if to is None else to
@@ -130,6 +131,7 @@ class Leadership:
         return self._detector.answers(number) and not self._links.is_lost(number)
 
     def _is_serving(self, number: int) -> bool:
+        """Return whether a node is neither warming up nor stopping. One without a report counts as serving."""
         heard = self._reports.heard().get(number)
         return heard is None or heard.report.is_serving
 
@@ -153,6 +155,7 @@ class Leadership:
             return isinstance(error, ProgrammingError)
 
     def _answer_catch_up(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Hurry replay, and reply whether this node reached a log position in time and is serving clients."""
         position, within_s = json.loads(request)
         journal = self._replica.journal
         journal.pacing.hurry()
@@ -175,6 +178,7 @@ class Leadership:
             self._step_down_thread = start_thread(self._step_down, name="duckraft-hand-over", daemon=True)
 
     def _step_down(self) -> None:
+        """Hand leadership to the best successor, and log a warning if that fails."""
         try:
             self.hand_over(None, self._state.settings.absence_timeout_s)
         except OperationalError as error:
@@ -240,6 +244,7 @@ class Leadership:
 
 
 def _not_taken_over() -> OperationalError:
+    """Return the error for a leadership transfer that the successor did not complete in time (55000)."""
     return OperationalError(
         "the other node did not take over in time",
         sqlstate="55000",

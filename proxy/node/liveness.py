@@ -88,6 +88,7 @@ class LivenessAnnouncer:
         self.close()
 
     def _run(self) -> None:
+        """Keep this node registered in the coordination store, with retries, until it closes or is removed."""
         pause_s = _PAUSE_S
         while not self._closing.is_set():
             try:
@@ -108,6 +109,7 @@ class LivenessAnnouncer:
                 self._closing.wait(_AFTER_ERROR_S)
 
     def _leave(self, why: Error) -> None:
+        """Handle this node's removal from the cluster: log it, mark the directory and call `removed`."""
         log.error("this node is no longer a member of the cluster: %s", why.message)
         self._directory.leave()
         self._removed(why)
@@ -187,6 +189,7 @@ class LivenessAnnouncer:
 
 
 def _removal(whose: str) -> OperationalError:
+    """Return the error that tells a node that it was removed from the cluster (42710)."""
     return OperationalError(
         f"{whose} was removed from the cluster",
         sqlstate=_REMOVED,

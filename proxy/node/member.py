@@ -102,6 +102,7 @@ class ClusterMember:
             group.change_membership(change, timeout_s)
 
     def _failed(self, why: Error) -> None:
+        """Record the node's fatal error, which ends its startup waits, and pass it to the `failed` callback."""
         self._failure = why
         self._on_failure(why)
 
@@ -186,6 +187,7 @@ class ClusterMember:
         promote([self.coordination, self.data.journal.driver], self.links.me.number, self._check)
 
     def _coordinate(self, *, founds: bool = False) -> None:
+        """Open the coordination store, built in or in etcd. `founds` starts a new Raft group for it."""
         directory = self.directory.path / COORDINATION_NAME
         self.coordination: Coordination = self._running.enter_context(
             RaftCoordination(directory, self.links, self.high_water, founds=founds)
@@ -194,6 +196,7 @@ class ClusterMember:
         )
 
     def _announce_liveness(self) -> None:
+        """Start the thread that registers this node's presence and follows the members' addresses."""
         self._running.enter_context(
             LivenessAnnouncer(
                 self.directory,
@@ -207,6 +210,7 @@ class ClusterMember:
         )
 
     def _start_replica(self) -> None:
+        """Open the local database files, and start replicating them in the database's Raft group."""
         options = self._options
         self.data = self._running.enter_context(
             Data(

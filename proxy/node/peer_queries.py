@@ -66,6 +66,7 @@ class PeerQueries:
             return {other.name: one for other, one in zip(others, responses, strict=True)}
 
     def _ask(self, other: Member, service: str, request: str, timeout_s: float) -> bytes | Error:
+        """Send a request to one node, and return its response, or the error instead of raising it."""
         if not self._duties.detector.answers(other.number):
             return OperationalError(f'node "{other.name}" is unreachable', sqlstate="08001")
         try:
@@ -74,9 +75,11 @@ class PeerQueries:
             return error
 
     def _answer_sessions(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Reply to another node with the number of sessions that a role has on this node."""
         return [b"%d" % self._gateway.access.sessions_of(request.decode())]
 
     def _answer_measured(self, _: Peer, _request: bytes) -> Iterable[bytes]:
+        """Reply to another node with this node's encoded load measurements."""
         from duckraft.engine.admin.measurements.meter import (
             Meter,
             encode,
@@ -85,6 +88,7 @@ class PeerQueries:
         return [encode(self._gateway.shared(Meter).read())]
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Reply to another node with the rows of a local system table. Raises ProgrammingError if unknown."""
         name = request.decode()
         if name not in PER_NODE_TABLES:
             raise ProgrammingError(f'this node has no local table "{name}"', sqlstate="42P01")

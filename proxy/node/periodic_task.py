@@ -36,6 +36,7 @@ class PeriodicTask:
         self._thread.join()
 
     def _run(self) -> None:
+        """Call the work after each interval or wake-up until `close`, logging its exceptions."""
         while not self._is_closing:
             self._due.wait(self.interval_s)
             self._due.clear()

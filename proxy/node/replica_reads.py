@@ -123,16 +123,19 @@ class NodeReads:
                     yield None
 
     def _primary(self) -> int | None:
+        """Return the number of the Raft leader as far as this node knows, or None."""
         return self._replica.journal.driver.status().leader
 
     # Handlers for requests from other nodes.
 
     def _answer_place_mark(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Append a mark to the Raft log for another node, so that replicas take snapshots at one position."""
         name, data = request.split(b"\n", 1)
         self._replica.journal.append(Record(Kind.MARK, name.decode(), data=data))
         return [b""]
 
     def _answer_hold(self, _: Peer, request: bytes) -> Iterator[bytes]:
+        """Hold this replica's snapshots at a mark for another node, sending keepalives until their release."""
         mark, timeout_s = json.loads(request)
         with self._replica.marked.held(mark, timeout_s) as given_up:
             yield b""
@@ -140,6 +143,7 @@ class NodeReads:
                 yield b""
 
     def _answer_read(self, _: Peer, request: bytes) -> Iterator[bytes]:
+        """Run another node's query on a held snapshot of a shard, and stream Arrow batches or keepalives."""
         head, query = request.split(b"\n", 1)
         mark, shard = json.loads(head)
         with closing(self._replica.marked.read(mark, shard, query)) as rows:

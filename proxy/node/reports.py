@@ -136,7 +136,7 @@ class Reports:
         )
 
     def catalog_formats(self, numbers: set[int]) -> dict[int, int | None]:
-        """Return the format that each of these nodes has last reported, or None if it has never reported.
+        """Return the newest catalog format that each of these nodes can read, or None if it has never reported.
 
         This waits briefly, and only once for each node, since a new group gets its first table at once.
         """
@@ -162,6 +162,7 @@ class Reports:
         return heard is not None and _BEHIND_S < (self.lag_s(heard.report.applied) or 0.0) < _HANGS_S
 
     def _receive(self, sender: int, message: bytes) -> None:
+        """Parse and store another node's status report and clock offset, or log a warning if it is invalid."""
         try:
             payload = json.loads(message)
             ahead_s = payload[_CLOCK] - time.time()
@@ -174,6 +175,7 @@ class Reports:
         self._note(sender, report, ahead_s)
 
     def _note(self, number: int, report: Report, ahead_s: float = 0.0) -> None:
+        """Store a node's latest report. For the primary's, also record its log position for computing lag."""
         now_s = time.monotonic()
         with self._arrival:
             self._heard[number] = ReceivedReport(report, now_s, ahead_s)

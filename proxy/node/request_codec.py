@@ -28,18 +28,19 @@ _KINDS = {kind.__name__: kind for kind in get_args(Request)}
 
 
 def encode(batch: Sequence[Request]) -> dict[str, Any]:
-    """Return the first fields of a line. Raises ProgrammingError for a parameter that cannot be sent."""
+    """Encode a batch of requests as a line's "requests" field. Raises ProgrammingError for a bad parameter."""
     return {"requests": [*map(_encode, batch)]}
 
 
 def _encode(request: Request) -> list[Any]:
+    """Encode one request between nodes as a JSON array of its class name and its fields."""
     if type(request) is Execute:
         return ["Execute", request.sql, described_parameters(request.parameters), int(request.hints)]
     return [type(request).__name__, *(described(getattr(request, name)) for name in request.__match_args__)]
 
 
 def decode(line: bytes) -> requests.Request | None:
-    """Read a line that begins with START."""
+    """Parse a line of another node's requests into one `Statements` batch, or `Malformed` if invalid."""
     try:
         fields = msgspec.json.decode(line)
     except msgspec.DecodeError:  # A text has an unpaired surrogate, which the line protocol reports.
@@ -75,6 +76,7 @@ def short_reply(
 
 
 def _decode(name: str, *values: Any) -> Request:
+    """Rebuild one request between nodes from its class name and its JSON fields."""
     if name == "Execute":
         return Execute(values[0], requests.read_parameters(values[1]), Hint(values[2]))
     if name == "Snapshot":

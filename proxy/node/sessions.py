@@ -100,7 +100,10 @@ class NodeSessions:
         return self.open_as_its_own(node, replace(client, node=self._links.me.name), timeout_s)
 
     def open_as_its_own(self, node: int, client: Client, timeout_s: float) -> NodeSession:
-        """Open a session like `open`, but as one of that node's own clients, which need not know the primary."""
+        """Open a session on another node that counts as that node's own client, and need not know the primary.
+
+        Raises OperationalError (57P03, retryable) if that node cannot be reached.
+        """
         fields = asdict(client)
         del fields["role"]  # The role can change, so it is sent later as a setting.
         if client.identity == client.user.lower():
@@ -197,7 +200,7 @@ class NodeSession(RemoteSession):
         arrow: WantsArrow | None = None,
         rows: pa.RecordBatchReader | None = None,
     ) -> Task[Result]:
-        """Run a batch of requests on the other node, as a task. See `PrimarySession.submit`."""
+        """Run requests in order on the other node, as a task, and return the last result or raise the first error."""
         try:
             if self.is_legacy:
                 yield BLOCKING
@@ -220,6 +223,7 @@ class NodeSession(RemoteSession):
     def _submit_to_legacy(
         self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None
     ) -> Result:
+        """Run requests on a node of an earlier release as separate SQL statements, and return the last result."""
         try:
             for request in batch[:-1]:
                 super().execute(*legacy_protocol.statement_of(request)).close()
@@ -229,6 +233,7 @@ class NodeSession(RemoteSession):
             raise
 
     def _result(self, reply: dict[str, Any]) -> Result:
+        """Build the result that begins with this reply, which may be one line that already has all its rows."""
         if "values" not in (end := reply.get("end", ())):
             return super()._result(reply)
         self._ended(reply)
@@ -286,6 +291,7 @@ class NodeSession(RemoteSession):
         self._exchanging({"adopt": secret})
 
     def _exchanging(self, exchange: dict[str, Any], request: Execute = _NOTHING) -> list[Row]:
+        """Run a request on the other node with a shuffle, load or handover instruction, and return its rows."""
         self._exchange = exchange
         try:
             with closing(complete(self.submit([request]))) as result:
@@ -294,6 +300,7 @@ class NodeSession(RemoteSession):
             self._exchange = None
 
     def _format_options(self, arrow: WantsArrow | None) -> dict[str, Any]:
+        """Return the request fields for the pending exchange instruction, or else for the result format."""
         if self._exchange is not None:
             return {"exchange": self._exchange}
         if arrow is lossless:
@@ -339,6 +346,7 @@ class NodeConnection(LinesConnection):
         self._carrier = ClockPropagator()
 
     def _read(self, line: bytes) -> requests.Request | None:
+        """Parse a line from another node, in the current or legacy format. A clock update returns None."""
         if line.startswith(request_codec.START):
             return request_codec.decode(line)
         return None if self._carrier.takes(line) else legacy_protocol.read_line(line)
@@ -363,6 +371,7 @@ class NodeConnection(LinesConnection):
         return None if first_word(request.sql) == "SUBSCRIBE" else self._serve(self._new_job(request))
 
     def _serve(self, job: Job) -> Task[None]:
+        """Run a batch of requests as a task, and send its error or result, as a single line if it is short."""
         self.listening.statements += 1
         try:
             result = yield from self.session.submit(job.request.batch, result_format_of(job.request))
@@ -432,9 +441,11 @@ class NodeConnection(LinesConnection):
     def _submit(
         self, batch: Sequence[Request], arrow: WantsArrow | None, rows: pa.RecordBatchReader | None = None
     ) -> Result:
+        """Run a batch of requests in this connection's session, blocking, and return the last result."""
         return complete(self.session.submit(batch, arrow, rows))
 
     def _begin_load(self, batch: Sequence[Request]) -> Result:
+        """Start a statement in the background that reads the rows uploaded so far and all that follow."""
         if self._sent is None:
             raise primary_changed()
         session = self.session
@@ -443,11 +454,13 @@ class NodeConnection(LinesConnection):
         return Result((), "LOAD")
 
     def _running_load(self) -> LoadStream:
+        """Return the streaming load in progress. If there is none, raise that the primary has changed."""
         if self._load is None:
             raise primary_changed()
         return self._load
 
     def _end_load(self) -> Result:
+        """End a streaming load's input, wait for its statement, and return its row count as a result."""
         load = self._running_load()
         try:
             return Result([Column("rows", "BIGINT")], "LOAD", rows=[(load.finish(),)])
@@ -455,6 +468,7 @@ class NodeConnection(LinesConnection):
             self._forget_rows()
 
     def _store_upload(self, data: bytes | Frame) -> None:
+        """Feed uploaded rows to the running load, or else buffer them. Empty data discards the upload."""
         if self._load is None or not data:
             super()._store_upload(data)
             return
@@ -462,6 +476,7 @@ class NodeConnection(LinesConnection):
             self._load.put(batch)
 
     def _forget_rows(self) -> None:
+        """Abort any running load, and discard the uploaded rows."""
         load, self._load = self._load, None
         if load is not None:
             load.abort()
@@ -506,6 +521,7 @@ class NodeConnection(LinesConnection):
             raise primary_changed()
 
     def _withdraw(self) -> None:
+        """Discard the rows that this session offers to other nodes for a shuffle, if any."""
         self._offers.withdraw(self._offer)
         self._offer = ""
 

@@ -58,15 +58,17 @@ class Parts:
         return operations.of_commit(*self._bodies_on(shard))
 
     def captured(self) -> Iterator[Operation]:
-        """Yield the transaction's CAPTURED directives. Raises errors.Error."""
+        """Yield the directives that record the transaction's row changes for subscribers. Raises errors.Error."""
         for shard in self.shards:
             yield from operations.captured_by(*self._bodies_on(shard))
 
     def _bodies_on(self, shard: int) -> tuple[Iterator[bytes], bytes]:
+        """Return a shard's encoded operations as (lazily read earlier parts, last part)."""
         *earlier, last = (part for number, part in self._parts if number == shard)
         return map(self._fetch, earlier), self._fetch(last)
 
     def _spill(self, data: bytes) -> range:
+        """Append data to the transaction's temporary file, and return its byte range there."""
         try:
             if self._file is None:
                 self._file, name = tempfile.mkstemp(dir=self._scratch)
@@ -80,6 +82,7 @@ class Parts:
         return range(start, start + len(data))
 
     def _fetch(self, place: bytes | range) -> bytes:
+        """Return the bytes of a part, reading them from the temporary file if they were spilled."""
         if isinstance(place, bytes):
             return place
         try:
@@ -194,6 +197,7 @@ class Changes:
         self.close()
 
     def _list(self, *, from_scratch: bool) -> None:
+        """Refill the queue of segments to read: all from `position` on, or only the newly archived ones."""
         if from_scratch or self._newest is None:
             self._ahead = deque(self._timeline.segments(self.position))
         else:
@@ -201,6 +205,7 @@ class Changes:
         self._newest = max(self._ahead, key=lambda one: one.name, default=self._newest)
 
     def _check_no_gap(self) -> None:
+        """Raise LogDamagedError if WAL is missing between `position` and the next listed segment."""
         following = next((one for one in self._ahead if one.last > self.position), None)
         if following is None or following.after <= self.position:
             return

@@ -37,12 +37,14 @@ class DirectoryStore:
         self._sweep_at = 0.0
 
     def create(self) -> None:
+        """Durably create the archive's directory and its marker file."""
         with self._translate_errors("cannot create", ""):
             _make_folder(self._root, Path(self._root.anchor))
             write_durably(self._root / MARK, b"", 0o600)
             sync_directory(self._root)
 
     def write(self, key: str, content: bytes) -> None:
+        """Write an object atomically and durably, by renaming a complete temporary file into place."""
         path, new = self._root / key, self._root / _INCOMING / uuid.uuid4().hex
         with self._translate_errors("cannot write", key):
             self._check_marker()
@@ -60,6 +62,7 @@ class DirectoryStore:
             sync_directory(path.parent)
 
     def read(self, key: str) -> bytes | None:
+        """Return an object's content, or None if it is absent. A missing archive raises an error."""
         with self._translate_errors("cannot read", key):
             with suppress(FileNotFoundError, NotADirectoryError, IsADirectoryError):
                 return (self._root / key).read_bytes()
@@ -67,6 +70,7 @@ class DirectoryStore:
             return None
 
     def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:  # noqa: ARG002  (all are)
+        """List the entries of `folder` that sort after `after`, unordered and without the marker file."""
         names: list[str] = []
         with self._translate_errors("cannot list", folder):
             with suppress(FileNotFoundError, NotADirectoryError), os.scandir(self._root / folder) as entries:
@@ -76,6 +80,7 @@ class DirectoryStore:
         return [name for name in names if name > after and (folder or name != MARK)]
 
     def delete(self, keys: Sequence[str]) -> None:
+        """Durably delete objects and the folders that become empty, ignoring missing objects."""
         with self._translate_errors("cannot delete in", ""):
             self._check_marker()
         folders = set()
@@ -115,6 +120,7 @@ class DirectoryStore:
                     path.unlink()
 
     def _check_marker(self) -> None:
+        """Raise OperationalError if the archive's marker file is missing, as on an unmounted disk."""
         if not (self._root / MARK).exists():
             problem = f'it has no file "{MARK}"' if self._root.is_dir() else "the directory does not exist"
             raise OperationalError(
@@ -126,6 +132,7 @@ class DirectoryStore:
 
     @contextmanager
     def _translate_errors(self, what: str, key: str) -> Iterator[None]:
+        """Convert an OSError in the block to a database error that names the action and the path."""
         try:
             yield
         except OSError as error:

@@ -98,6 +98,7 @@ class Secret:
             raise damaged(what, "its integrity check failed") from None
 
     def _cipher(self, nonce: bytes) -> Cipher[modes.GCM]:
+        """Return an AES-256-GCM cipher for this secret and a nonce."""
         # The AESGCM class is limited to 2 GiB, and a WAL record may be larger.
         from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
@@ -132,6 +133,7 @@ def unseal(key: str, stored: bytes, secret: Secret | None, what: str) -> bytes:
 
 
 def _check_secret(fingerprint: bytes, secret: Secret | None, what: str) -> None:
+    """Raise OperationalError unless an object was encrypted with `secret`, or with none if that is None."""
     if fingerprint == (secret.fingerprint if secret else _PLAIN):
         return
     hint = "Specify the key file that it was written with."

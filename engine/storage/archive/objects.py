@@ -83,6 +83,7 @@ class Objects:
         return Objects(self._store, self._secret, check)
 
     def _retrying(self, request: Callable[[], _T]) -> _T:
+        """Run a store request. A `patient` client retries transient errors with backoff for `RETRY_S`."""
         ends_at, pause_s = time.monotonic() + RETRY_S, _FIRST_PAUSE_S
         while True:
             try:
@@ -114,6 +115,7 @@ class Objects:
         self._write(key, packed)
 
     def _write(self, key: str, packed: bytes) -> None:
+        """Wrap packed data in an envelope, encrypted if there is a secret, and store it under `key`."""
         self._retrying(partial(self._store.write, _checked(key), seal(key, packed, self._secret)))
 
     def get(self, key: str) -> bytes:
@@ -153,6 +155,7 @@ class Objects:
 
 
 def _store_at(location: str) -> Store:
+    """Return the S3 or directory store for a location. Raises DataError for any other location."""
     if location.startswith("s3://"):
         return S3Store(Address.parse(location))
     if not location or "\0" in location or re.match(r"\w+:/", location):

@@ -101,6 +101,7 @@ def decode(data: bytes, what: str) -> Iterator[Record]:
 
 
 def _decode_one(data: bytes, at: int) -> tuple[Record, int]:
+    """Decode the record at byte offset `at`, and return it with the offset of the next one."""
     position, time_us, kind, name_bytes, count = _HEAD.unpack_from(data, at)
     at += _HEAD.size + name_bytes
     transaction = data[at - name_bytes : at].decode("ascii")

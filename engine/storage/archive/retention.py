@@ -106,6 +106,7 @@ def _expire_log(timeline: Timeline, start: int, end_us: int) -> None:
 
 
 def _expire_timelines(current: Timeline, base: BaseBackup, before_us: int) -> None:
+    """Delete the database's earlier timelines that end before `before_us`, if `base` is complete."""
     objects = current.objects
     for other in timelines(objects):
         if other.name >= current.name or _owner(other, before_us) != base.database_id:
@@ -137,12 +138,14 @@ def _owner(timeline: Timeline, before_us: int) -> str | None:
 
 
 def _has_log_since(timeline: Timeline, time_us: int) -> bool:
+    """Return whether the timeline has an archived WAL segment from `time_us` or later."""
     log, since = f"{timeline.name}/{LOG}", Segment(0, 0, time_us)
     hours = (hour for hour in timeline.objects.names(log) if hour >= since.hour)
     return any(timeline.objects.names(f"{log}/{hour}", after=since.name) for hour in hours)
 
 
 def _keys(objects: Objects, folder: str) -> list[str]:
+    """Return the full keys of the objects and folders directly in `folder`."""
     return [f"{folder}/{name}" for name in objects.names(folder)]
 
 

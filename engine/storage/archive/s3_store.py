@@ -91,6 +91,7 @@ class Address:
 
 
 def _is_endpoint(url: str) -> bool:
+    """Return whether a URL is HTTP or HTTPS with a valid host and port, and no credentials or query."""
     if not re.fullmatch(r"https?://[\w.:\[\]-]+(/[\w./-]*)?", url, re.ASCII):
         return False
     try:
@@ -101,6 +102,7 @@ def _is_endpoint(url: str) -> bool:
 
 
 def _invalid_location(rule: str) -> DataError:
+    """Return the error for an S3 location that violates `rule`."""
     return DataError(
         f"S3 archive location {rule}",
         sqlstate="22023",
@@ -124,9 +126,11 @@ class S3Store:
         self._was_reached = False
 
     def create(self) -> None:
+        """Write the archive's marker object. The bucket must already exist."""
         self.write(MARK, b"")
 
     def write(self, key: str, content: bytes) -> None:
+        """Upload an object atomically, in parts if it exceeds `PART_BYTES`."""
         target = {"Bucket": self._address.bucket, "Key": self._prefix + key}
         with self._request(f'write "{key}" to') as client:
             if len(content) <= PART_BYTES:
@@ -135,6 +139,7 @@ class S3Store:
                 _upload_in_parts(client, target, content)
 
     def read(self, key: str) -> bytes | None:
+        """Download an object, or return None if the key does not exist."""
         with self._request(f'read "{key}" from') as client:
             try:
                 answer = client.get_object(Bucket=self._address.bucket, Key=self._prefix + key)
@@ -146,6 +151,7 @@ class S3Store:
             return content
 
     def names(self, folder: str, after: str, *, readable: bool = False) -> list[str]:
+        """List the entries of `folder` that sort after `after`. `readable` omits those in cold storage."""
         prefix = self._prefix + (folder and f"{folder}/")
         start = {"StartAfter": prefix + after} if after else {}
         keys: list[str] = []
@@ -161,6 +167,7 @@ class S3Store:
         return [name for name in names if name > after and (folder or name != MARK)]
 
     def delete(self, keys: Sequence[str]) -> None:
+        """Delete objects in bulk, and then one by one where the bulk request failed."""
         with self._request("delete in") as client:
             for start in range(0, len(keys), _DELETED_AT_ONCE):
                 batch = [self._prefix + key for key in keys[start : start + _DELETED_AT_ONCE]]
@@ -211,6 +218,7 @@ class S3Store:
 
 
 def _body(content: bytes) -> dict[str, Any]:
+    """Return the arguments of an upload request that carry the content and its MD5 checksum."""
     # MD5 is the only checksum against corruption in transit that all stores support.
     md5 = hashlib.md5(content, usedforsecurity=False).digest()
     return {"Body": content, "ContentMD5": base64.b64encode(md5).decode()}
@@ -234,6 +242,7 @@ def _upload_in_parts(client: Any, target: dict[str, str], content: bytes) -> Non
 
 
 def _connect(address: Address) -> Any:
+    """Create a botocore S3 client for the address, with timeouts and retries."""
     from botocore.config import Config
     from botocore.session import Session
 
@@ -281,6 +290,7 @@ def _explain(error: Exception) -> tuple[str, str, str]:
 
 
 def _explain_answer(response: dict[str, Any]) -> tuple[str, str, str]:
+    """Return the SQLSTATE, reason and hint for an error response from the store."""
     status = response.get("ResponseMetadata", {}).get("HTTPStatusCode")
     code = response.get("Error", {}).get("Code")
     reason = (

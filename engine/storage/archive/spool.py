@@ -119,13 +119,14 @@ class Spool:
         return packed
 
     def remove(self, segment: Segment) -> None:
-        """Remove a segment from the pending segments."""
+        """Drop a segment from the pending ones, and delete its file unless it is the newest."""
         with self._lock:
             self.size_bytes -= self._sizes.pop(segment, 0)
             if segment != self._newest:
                 self._unlink(segment)
 
     def _unlink(self, segment: Segment) -> None:
+        """Delete a segment's spool file, ignoring errors."""
         with suppress(OSError):  # A leftover file is later recognized as already archived.
             (self.path / segment.name).unlink()
 

@@ -212,6 +212,7 @@ class Timeline:
         return reached
 
     def _undamaged(self, ids: Iterable[str]) -> Iterator[BaseBackup]:
+        """Yield the manifests of these backups, logging and skipping corrupt, missing or cold-stored ones."""
         for id_ in ids:
             try:
                 yield self.base(id_)
@@ -225,6 +226,7 @@ class Timeline:
                 log.warning("skipping a base backup: %s", error.message)
 
     def _list_segments(self, hours: Iterable[str], after: str = "") -> list[Segment]:
+        """Return the segments in these hourly folders whose names sort after `after`."""
         names = (name for hour in hours for name in self.objects.names(f"{self.name}/{LOG}/{hour}", after))
         return [segment for name in names if (segment := Segment.named(name)) is not None]
 
@@ -235,6 +237,7 @@ def timelines(objects: Objects) -> list[Timeline]:
 
 
 def _decode_manifest(data: bytes, key: str) -> BaseBackup:
+    """Parse the JSON manifest of a base backup. Raises LogDamagedError."""
     try:
         fields = json.loads(data)
         if (found := fields.pop("format")) != FORMAT:

@@ -145,6 +145,7 @@ def _values(grid: Grid, at: int) -> list[str]:
 
 
 def _skipped_title_notice(file: str, above: Sequence[str], _: Sequence[Column], __: Sequence[Row]) -> Notice:
+    """Return the notice that the lines above a file's header are skipped."""
     many = f"the first {len(above)} lines are" if len(above) > 1 else "the first line is"
     return Notice(
         f'{file}: {many} skipped ("{above[0].strip()[:_TITLE_CHARACTERS]}") because the header appears to be '
@@ -168,6 +169,7 @@ def _has_title_for_header(grid: Grid) -> bool:
 
 
 def _title_for_header(file: str, grid: Grid, columns: Sequence[Column], _: Sequence[Row]) -> Notice | None:
+    """Return a warning if DuckDB read the file's title line as its header, or else None."""
     title = grid.rows[0][0]
     if columns[0].name != title:
         return None
@@ -181,6 +183,7 @@ def _title_for_header(file: str, grid: Grid, columns: Sequence[Column], _: Seque
 
 
 def _one_column(file: str, grid: Grid) -> Notice:
+    """Return the warning that one irregular line makes DuckDB read the file as a single column."""
     return Notice(
         f"{file}: each line is read as one value, although most have {grid.width} fields separated by "
         f'''{grid.delimiter!r}; this line does not: "{(grid.odd or "").strip()[:_TITLE_CHARACTERS]}"''',
@@ -200,6 +203,7 @@ def _is_named(header: Sequence[str], columns: Sequence[Column]) -> bool:
 def _first_row_lost(
     file: str, first: Sequence[str], _: Sequence[Column], rows: Sequence[Row]
 ) -> Notice | None:
+    """Return a notice if DuckDB took a first line that names no column for a header, or else None."""
     if rows and list(rows[0]) == first:
         return None
     return Notice(
@@ -259,6 +263,7 @@ def _common_readings(texts: Sequence[str]) -> list[str]:
 def _day_or_month(
     at: int, texts: Sequence[str], columns: Sequence[Column], rows: Sequence[Row]
 ) -> Notice | None:
+    """Return a notice of the field order that DuckDB chose for a column's ambiguous dates, or None."""
     common = _common_readings(texts)
     values = [value for row in rows if isinstance(value := row[at], date)]
     for text, value in zip(texts, values, strict=False):
@@ -310,6 +315,7 @@ def _with_three_digits(grid: Grid, values: Sequence[Sequence[str]]) -> list[int]
 
 
 def _decimal_point_notice(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> Notice | None:
+    """Return a notice that a point as in 1.234 is read as decimal; None if the column is not numeric."""
     if not columns[at].type.startswith(_NUMBERS):
         return None
     text = text.strip()
@@ -330,6 +336,7 @@ def _loses_digits(text: str) -> bool:
 
 
 def _lossy_float_notice(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> Notice | None:
+    """Return a warning that a long integer loses digits; None unless its column is FLOAT or DOUBLE."""
     column = columns[at]
     if column.type not in ("DOUBLE", "FLOAT"):
         return None
@@ -342,6 +349,7 @@ def _lossy_float_notice(at: int, text: str, columns: Sequence[Column], _: Sequen
 
 
 def _lossy_integer_notice(at: int, text: str, columns: Sequence[Column], _: Sequence[Row]) -> Notice | None:
+    """Return a warning that a value is rounded or loses leading zeros; None for a non-integer column."""
     column = columns[at]
     if not column.type.startswith(_INTEGERS):
         return None

@@ -69,6 +69,7 @@ class BlankLines:
         return skipped(name, len(spans), line)
 
     def _spans(self, data: _Bytes) -> list[_Span]:
+        """Return the (start, end) byte offsets of the blank lines outside quoted values, in order."""
         trailing = self._trailing(data)
         end = trailing[0][0] if trailing else len(data)
         quote, bounds = re.escape(self.quote), re.escape(self.delimiter) + rb"\r\n"
@@ -125,11 +126,13 @@ def _has_indented_line(data: _Bytes, start: int, stop: int, newline: bytes) -> b
 
 
 def _newline(data: _Bytes) -> bytes:
+    """Return the file's line terminator: CR if its beginning has only those, and otherwise LF."""
     return b"\r" if data.find(b"\n", 0, HEAD_BYTES) < 0 <= data.find(b"\r", 0, HEAD_BYTES) else b"\n"
 
 
 @contextmanager
 def _mapped(path: Path) -> Iterator[_Bytes]:
+    """Yield a file's content, memory-mapped if it is large."""
     if path.stat().st_size <= _PIECE_BYTES:
         yield path.read_bytes()
         return

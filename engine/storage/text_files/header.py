@@ -74,6 +74,7 @@ def lines_above_header(sample: Sample) -> int:
 
 
 def _count(row: Sequence[str]) -> int:
+    """Return the number of non-blank cells in a row."""
     return sum(bool(cell.strip()) for cell in row)
 
 

@@ -136,6 +136,7 @@ def _has_title(sample: Sample, lines: int) -> bool:
 
 
 def _rows(sample: Sample, load: Load, delimiter: str) -> Generator[NumberedRow]:
+    """Read the CSV file again, and yield up to `_ROWS_TO_READ` rows with their line numbers."""
     quote = load.options.get("quote", "")[1:2] or '"'
     with (gzip.open if sample.is_compressed else open)(
         sample.path, "rt", encoding="utf-8-sig", errors="replace", newline=""
@@ -144,6 +145,7 @@ def _rows(sample: Sample, load: Load, delimiter: str) -> Generator[NumberedRow]:
 
 
 def _row_of_nulls(rows: Iterator[NumberedRow]) -> Fault | None:
+    """Return the fault of the first row that has only separators, or None if there is no such row."""
     line = next((line for line, row in rows if row and not any(map(str.strip, row))), None)
     return (
         None
@@ -187,6 +189,7 @@ def _in_line(error: Error, record: int, rows: Iterator[NumberedRow], sample: Sam
 
 
 def _wrong_count(line: int, row: Sequence[str], count: int, sample: Sample, load: Load) -> Fault:
+    """Return the fault of a line with too few or too many fields, with the options that would load it."""
     expected = len(load.columns)
     if row and not any(map(str.strip, row)):
         return Fault(line, "the line is blank", f"specify {OPTION.upper()} to skip it, or IGNORE_ERRORS")
@@ -207,6 +210,7 @@ def _wrong_count(line: int, row: Sequence[str], count: int, sample: Sample, load
 
 
 def _bad_quotes(line: int) -> Fault:
+    """Return the fault of a line whose quoted value is not closed correctly."""
     remedy = "correct the line, or specify QUOTE or ESCAPE if the file uses other characters"
     return Fault(line, "a quoted value is not closed correctly", remedy)
 

@@ -87,6 +87,7 @@ def take_sample(path: Path) -> Sample | None:
 
 
 def _decompressed(path: Path) -> Sample | None:
+    """Sample the decompressed beginning of a gzip file. Return None if it is truncated or corrupt."""
     try:
         with gzip.open(path) as file:
             head = file.read(HEAD_BYTES)

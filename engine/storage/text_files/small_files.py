@@ -10,7 +10,7 @@ from .encoding import FALLBACK_ENCODING, UTF_8, detect_encoding, not_utf8_error
 
 
 def as_text(data: bytes, what: str) -> str:
-    """Decode a file's bytes like `decode_utf8`, and normalize line endings to LF."""
+    """Decode a file's bytes as UTF-8 without a byte order mark, and normalize line endings to LF."""
     return decode_utf8(data, what).replace("\r\n", "\n").replace("\r", "\n")
 
 

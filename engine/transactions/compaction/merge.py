@@ -58,7 +58,7 @@ def _coarsened(blocks: list[Zone]) -> list[Zone]:
 
 
 def _position_among(starts: Sequence[int], first: int, end: int) -> str:
-    """Return SQL for a binary search of the rowid."""
+    """Return SQL for the index of the row group that contains `rowid`, by binary search of `starts`."""
     if end - first <= 1:
         return str(first)
     middle = (first + end) // 2
@@ -102,6 +102,7 @@ class Merge:
         return rows_in(block for block in self._open if block.high <= bound)
 
     def _recount(self, connection: duck.Connection) -> None:
+        """Count the live rows of the open blocks again, and drop the blocks that have become empty."""
         if self._open:
             live = live_rows(
                 connection, self._table, [block.rowids for block in self._open], _ranges(self._open)
@@ -112,6 +113,7 @@ class Merge:
 
 
 def _ranges(blocks: Iterable[Zone]) -> Step:
+    """Return the blocks' rowid ranges in ascending order, with adjacent ranges merged."""
     step: Step = []
     for rowids in sorted((block.rowids for block in blocks), key=lambda rowids: rowids.start):
         first = step.pop().start if step and step[-1].stop == rowids.start else rowids.start

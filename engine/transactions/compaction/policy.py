@@ -35,7 +35,7 @@ class RowGroup:
 
     @property
     def weight(self) -> float:
-        """Return the weight of the live rows."""
+        """Return the amount of live data as a fraction of a full row group, by rows or bytes if that is more."""
         return max(self.rows / FULL_ROWS, self.size_bytes / _FULL_BYTES) * self.live / self.rows
 
 
@@ -74,10 +74,12 @@ class Policy:
         return list(_packed(chosen))
 
     def _is_sparse(self, groups: Sequence[RowGroup]) -> bool:
+        """Return whether the share of deleted rows in these row groups exceeds twice `dead_share`."""
         rows = sum(group.rows for group in groups)
         return rows - sum(group.live for group in groups) > 2 * self.dead_share * rows
 
     def _is_fragmented(self, groups: Sequence[RowGroup]) -> bool:
+        """Return whether enough row groups are less than a quarter full to be worth merging."""
         small = sum(group.weight < _SMALL_WEIGHT for group in groups)
         return small >= max(self.small_groups, self.small_share * len(groups))
 
@@ -90,6 +92,7 @@ COMPLETE = replace(EAGER, sorts_all=True)
 
 
 def _packed(groups: Sequence[RowGroup]) -> Iterator[Step]:
+    """Pack row groups into steps of rowid ranges that each move at most one full row group's weight."""
     step: Step = []
     total = 0.0
     for group in groups:

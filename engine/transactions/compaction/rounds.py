@@ -70,7 +70,7 @@ class Round:
         return [table for table in tables if is_wanted(table) and self._needs_work(table)]
 
     def compact(self, tables: Sequence[ShardTable], wait: Wait) -> Iterator[int]:
-        """Take one step at a time, and yield how many rows it has moved."""
+        """Compact tables step by step, with checkpoints that free the space, and yield each step's row count."""
         self._steps.free(wait)  # This also ends the last row group, which may be among those to empty.
         yield 0
         unfreed: list[int] = []
@@ -89,6 +89,7 @@ class Round:
             yield 0
 
     def _move(self, table: ShardTable, wait: Wait) -> Iterator[int]:
+        """Sort or compact one table, yielding each step's row count. Stop if DDL or a constraint interferes."""
         try:
             if terms := self._sort_terms(table):
                 yield from self._sort(table, terms, wait)
@@ -102,6 +103,7 @@ class Round:
             self._history.refused[table.name] = error
 
     def _sort(self, table: ShardTable, terms: _Terms, wait: Wait) -> Iterator[int]:
+        """Merge a table's row groups into key order in up to `_PASSES` passes, yielding each step's row count."""
         self.progress = 0.0
         for _ in range(_PASSES):
             last_rowid, blocks = self._last_rowid(table), self._blocks_to_merge(table, terms)
@@ -121,6 +123,7 @@ class Round:
                 return
 
     def _merge(self, table: ShardTable, merge: Merge, terms: _Terms, wait: Wait) -> Iterator[int]:
+        """Run one merge by repeatedly moving its lowest rows to the table's end, yielding each row count."""
         done = 0
         # The rowids of a deleted tail are used again, so open blocks might never become empty.
         while done < merge.rows and (step := self._next_step(merge)):
@@ -130,6 +133,7 @@ class Round:
             yield moved
 
     def _next_step(self, merge: Merge) -> Step:
+        """Return the rowid ranges from which a merge moves rows next, or [] when it is complete."""
         with self._store.key_maps.connect() as connection:
             return merge.next_step(connection)
 
@@ -155,14 +159,17 @@ class Round:
         return {group: own for group, own in blocks.items() if group in chosen}
 
     def _located(self, table: ShardTable) -> list[RowGroup]:
+        """Return a table's row groups with their first rowids and live row counts."""
         with self._store.key_maps.connect() as connection:
             return locate_row_groups(connection, table, row_groups(connection, table.name))
 
     def _last_rowid(self, table: ShardTable) -> int:
+        """Return the highest rowid among a table's live rows, or 0 if it has none."""
         with self._store.key_maps.connect() as connection:
             return last_rowid_of(connection, table)
 
     def _needs_work(self, table: ShardTable) -> bool:
+        """Return whether a table wastes space or is out of order; False if DDL has just changed it."""
         try:
             return self._is_wasteful(table) or self._is_unsorted(table)
         except ProgrammingError:  # DDL has changed the table.
@@ -187,6 +194,7 @@ class Round:
         return False
 
     def _is_wasteful(self, table: ShardTable) -> bool:
+        """Return whether a table has row groups to free or rewrite, and remember it as tidy if not."""
         checkpoints = self._store.checkpoints
         with self._store.key_maps.connect() as connection:
             dead = max(table.stored_rows - count_live(connection, table), 0)
@@ -211,6 +219,7 @@ class Round:
         return not has_more_dead and (table.stored_rows == before[0] or self._store.checkpoints == before[2])
 
     def _plan(self, table: ShardTable, groups: Sequence[RowGroup]) -> list[Step]:
+        """Return the steps that compact a table, or [] if its rows need not or cannot be moved."""
         steps = self._policy.steps(groups)
         if not steps or table.name in self._history.refused:
             return []
@@ -222,4 +231,5 @@ class Round:
 
 
 def _is_last_pass(merges: Sequence[Merge]) -> bool:
+    """Return whether this pass leaves the rows fully sorted: it has at most one merge, and that is exact."""
     return len(merges) <= 1 and all(merge.is_exact for merge in merges)

@@ -65,6 +65,7 @@ class _Turn:
 
     @contextmanager
     def requested(self) -> Iterator[None]:
+        """Reserve the shard for one VACUUM or OPTIMIZE TABLE, which makes any automatic round stop."""
         with self.lock:
             self.changes += 1
             try:
@@ -133,9 +134,11 @@ class Compactor:
         return reasons
 
     def _turn(self, number: int) -> _Turn:
+        """Return the state that orders a shard's requested and automatic rounds, creating it if needed."""
         return self._turns.setdefault(number, _Turn(CancellableLock()))
 
     def _run(self) -> None:
+        """Compact the changed shards in throttled passes, until none has changed or the database closes."""
         rest_s = 0.0
         while not self._closing.wait(max(PERIOD_S, min(rest_s, _LONGEST_REST_S))):
             with self._lock:
@@ -175,7 +178,10 @@ class Compactor:
                 log.warning("%s", _refusal(name, history.refused[name]))
 
     def _compact(self, store: ShardStore, history: ShardHistory, request: Request | None) -> bool:
-        """Run a round, and return False if it has yielded. With a request, it does not rest."""
+        """Compact a shard's wasteful tables, and return False if the round gave way to other work.
+
+        An automatic round, which has no `request`, sleeps between its steps.
+        """
         from .policy import AUTOMATIC, COMPLETE, EAGER
         from .rounds import Round
         from .steps import ShardBusyError, ShardSteps
@@ -230,6 +236,7 @@ class Compactor:
         return None if moved is None else took_s
 
     def _wait(self, limit_s: float, is_ready: Callable[[], bool]) -> bool:
+        """Poll `is_ready` with backoff. Return False if `limit_s` passes or the database closes first."""
         began_s = time.monotonic()
         while not self._closing.is_set():
             interruption.check()

@@ -16,7 +16,7 @@ from ...lazy import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Zone:
-    """Consecutive rowids, with the number of their live rows and the bounds of their keys as comparable bytes."""
+    """A `Zone` is a range of rowids, with its live row count and its key bounds as comparable bytes."""
 
     rowids: range
     rows: int
@@ -77,4 +77,5 @@ def partitioned(groups: Iterable[Zone], fan_in: int) -> list[list[Zone]]:
 
 
 def _end(run: Sequence[Zone]) -> bytes:
+    """Return the highest key of a sorted run."""
     return run[-1].high

@@ -111,6 +111,7 @@ class ShardSteps:
 
     @contextmanager
     def _without_writers(self, wait: Wait) -> Iterator[None]:
+        """Keep DuckDB writers off the shard during the block. Raises ShardBusyError if open ones do not end."""
         pins, number = self._transactions.pins, self._store.number
         with pins.refusing(number):
             _require(wait(lambda: not pins.is_pinned(number)))
@@ -119,7 +120,7 @@ class ShardSteps:
             yield
 
     def _check(self) -> None:
-        """Yield to a copy of the file, and to a large prepared load."""
+        """Raise ShardBusyError during a copy of the file or a large prepared load, and Error if unwritable."""
         shared = self._transactions
         self._store.check()
         _require(not (self._store.is_being_copied or shared.staged.defers_checkpoint()))
@@ -131,6 +132,7 @@ class ShardSteps:
             duck.clean_up(connection, "COMMIT")
 
     def _is_mark_freed(self) -> bool:
+        """Return whether the checkpoint freed empty row groups, judging by the old identity row's."""
         with self._store.key_maps.connect() as connection:
             return len(row_groups(connection, self._identity)) == 1
 
@@ -156,7 +158,10 @@ def hides_rowid(connection: duck.Connection, table: str) -> bool:
 
 
 def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Lowest | None = None) -> int:
-    """Move rows in a new transaction, and leave it open. They are deleted first, as a DuckDB index requires."""
+    """Delete and append a step's rows in a new transaction that stays open, and return their count.
+
+    They are deleted first, as a DuckDB index requires.
+    """
     duck.begin(connection)
     described = duck.rows(connection, f"DESCRIBE {table}")
     generated = generated_columns(connection, table, described)
@@ -188,5 +193,6 @@ def _begin_move(connection: duck.Connection, table: str, step: Step, lowest: Low
 
 
 def _require(may_go_on: bool) -> None:
+    """Raise ShardBusyError, which ends the compaction round, unless the condition holds."""
     if not may_go_on:
         raise ShardBusyError

@@ -88,4 +88,5 @@ def _resume_commits(groups: Sequence[str]) -> Steps[bool]:
 
 
 def _roll_back(groups: Sequence[str]) -> Steps[None]:
+    """Roll back the snapshot transactions of all these groups in parallel."""
     yield Parallel([RollBack(group) for group in groups])

@@ -43,4 +43,5 @@ def public_name(name: str) -> str:
 
 
 def _fields(name: str, separator: str = ":") -> list[str]:
+    """Return the decoded fields after the ID in a distributed transaction's name, or [] for other names."""
     return list(map(unquote, name.split(".")[1].split(separator)[1:])) if name.startswith(PREFIX) else []

@@ -3,7 +3,7 @@
 The protocols in this package are generators. They yield a request, and either receive its response or have an
 errors.Error thrown into them:
 
-    answer = yield Hold("east")
+    answer = yield PauseCommits("east")
 
 `cluster/distributed/connections/step_requests.py` sends the requests, as does `tests/simulation/groups.py` in
 simulations.

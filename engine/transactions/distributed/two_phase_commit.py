@@ -53,7 +53,7 @@ def prepare(transaction: str, groups: Sequence[str], user_name: str) -> Steps[No
 
 
 def end_prepared(name: str, *, commits: bool) -> Steps[tuple[bool, Sequence[str]]]:
-    """End a transaction from `prepare`.
+    """Commit or roll back a distributed transaction that a user has prepared, in the deciding group first.
 
     Return whether it committed, and the unreachable groups. Raises errors.Error.
     """
@@ -80,6 +80,10 @@ def _first_phase(
 
 
 def _in_two_phases(transaction: str, groups: Sequence[str]) -> Steps[Sequence[str]]:
+    """Prepare the other groups, commit the deciding one, then the rest. Return those left prepared.
+
+    If the reply to the deciding commit is lost, that group is asked for the outcome. Raises errors.Error.
+    """
     name, decider, others = yield from _first_phase(transaction, groups)
     try:
         yield Commit(decider)
@@ -108,6 +112,7 @@ def settle(group: str, name: str) -> Steps[None]:
 
 
 def _not_committed(error: Error) -> SerializationError:
+    """Convert a failure into a serialization error that says nothing was committed."""
     # The message of an error with an unknown outcome would now be wrong.
     why = (
         error.message
@@ -118,13 +123,14 @@ def _not_committed(error: Error) -> SerializationError:
 
 
 def _undo(name: str, decider: str, others: Sequence[str]) -> Steps[None]:
+    """Roll back a distributed transaction's open and prepared parts in all reachable groups."""
     for group in (decider, *others):
         yield RollBack(group)
     yield from _finish(name, others, commits=False)  # Any remaining parts are resolved later.
 
 
 def _finish(name: str, others: Sequence[str], *, commits: bool = True) -> Steps[Sequence[str]]:
-    """End the prepared parts, and return the groups in which that failed."""
+    """Commit or roll back the prepared parts, and return the groups in which that failed."""
     left: list[str] = []
     for group in sorted(
         others, key=lambda one: one == HOME

@@ -73,12 +73,14 @@ def _distinct_clients(sessions: Mapping[str, Sequence[SessionInfo]]) -> Iterator
 
 
 def _more(count: int) -> Html | None:
+    """Render "and N more" for a list that was cut at `_MOST` entries, or return None if it was not."""
     return element("p", f"and {count - _MOST:,} more", class_="none") if count > _MOST else None
 
 
 def _session(
     snapshot: Snapshot, node: str, one: SessionInfo, wait: TransactionInfo | None, *, may_operate: bool
 ) -> Html:
+    """Render a session's list entry: its duration, state, user and SQL, and if local its plan and buttons."""
     who = " from ".join(part for part in (one.user_name or one.application, one.address) if part)
     state = one.state if wait is None else f"waiting for {wait.waits_for}"
     is_odd = wait is not None or one.state == "queued" or one.state.endswith("in transaction")
@@ -151,6 +153,7 @@ def _trees(node: str, found: Sequence[TransactionInfo], now: float) -> list[Html
 
 
 def _owner(name: str, node: str, known: TransactionInfo | None, now: float) -> Html:
+    """Render one transaction of a lock wait tree: whether it waits or blocks, its age and its SQL."""
     if known is None:
         return element("p", element("b", named(name, node)), " is blocking others")
     for_ = duration(since(known.begun_at, now))

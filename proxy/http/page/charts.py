@@ -65,12 +65,14 @@ def charts(snapshot: Snapshot) -> Html:
 
 
 def _ms(seconds: float | None) -> float | None:
+    """Convert seconds to milliseconds, keeping None."""
     return None if seconds is None else seconds * 1000
 
 
 def _chart(
     title: str, unit: str, points: Sequence[Point], *lines: Line, is_logarithmic: bool = False
 ) -> Html:
+    """Render data series as an SVG line chart, with a title, the latest values and axis labels."""
     known = [value for line in lines for value in line.values if value is not None]
     least, most, scale = logarithmic(known) if is_logarithmic else linear(known)
     slots = max(len(points), _FEWEST)
@@ -104,6 +106,7 @@ def _chart(
 
 
 def _shown(value: float | None) -> str:
+    """Format a chart value compactly, or as a dash if it is missing."""
     return "–" if value is None else short(value)
 
 

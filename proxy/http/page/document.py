@@ -55,6 +55,7 @@ def document(parts: Mapping[str, Html]) -> str:
 
 
 def _section(title: str, *children: Html) -> Html:
+    """Render an HTML section with a heading above its children."""
     return element("section", element("h2", title), *children)
 
 

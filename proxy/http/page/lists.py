@@ -55,6 +55,7 @@ def alerts(snapshot: Snapshot) -> Html:
 
 
 def _alert(rule: Record) -> tuple[Child, ...]:
+    """Return the table cells of an alert rule: its state, its name and level, and its message."""
     state = "silenced" if rule["silenced_until"] else rule["state"] or "not evaluated yet"
     since = ("since ", time_element(rule["since"])) if rule["since"] and state != "ok" else ()
     return (
@@ -74,6 +75,7 @@ def subscriptions(snapshot: Snapshot) -> Html:
 
 
 def _subscription(status: SubscriptionStatus) -> tuple[Child, ...]:
+    """Return the table cells of a subscription: name, publisher, state, lag and retained WAL."""
     detail = status.error
     if status.state == "copying" and status.copied_rows is not None:
         detail = f"{status.copied_rows:,} of about {status.estimated_rows:,} rows"
@@ -163,5 +165,6 @@ def configuration(snapshot: Snapshot) -> Html:
 
 
 def _settings(found: Sequence[Record]) -> Html:
+    """Render cluster settings as a table of names, values and descriptions."""
     rows = [(one["name"], one["value"], one["description"]) for one in found]
     return table(("Cluster setting", "Value", "Description"), rows, "settings")

@@ -35,12 +35,14 @@ def _members(group: Record, replicas: Sequence[Record]) -> str:
 
 
 def _trouble(replica: Record) -> str:
+    """Describe a replica's excessive lag and health problems, or return "" if it has none."""
     lag_s = replica["lag_s"] or 0.0
     behind = f"lagging by {lag_s:.0f} s" if lag_s > MAX_LAG_S else None
     return "; ".join(filter(None, (behind, replica["ailments"])))
 
 
 def _node(node: Record, replica: Record | None, shards: int, here: str) -> Html:
+    """Render a node's card with its status, role, shards, lag, health, address and zone."""
     name = node["node"]
     facts = {
         "Lag": None if replica is None or node["role"] == "primary" else _lag(replica),
@@ -72,6 +74,7 @@ def _shards(count: int, role: str) -> Html:
 
 
 def _lag(replica: Record) -> str:
+    """Format a replica's lag in seconds and log entries, or as "none" or "unknown"."""
     if not replica["is_present"] or replica["lag_s"] is None or replica["lag_entries"] is None:
         return "unknown"
     if not replica["lag_entries"]:

@@ -45,6 +45,7 @@ def parts_of_operators(snapshot: Snapshot, parts: Mapping[str, Html]) -> Mapping
 
 
 def _state(snapshot: Snapshot) -> Html:
+    """Render the header line with the node's name, state, uptime, clients and open transactions."""
     state = snapshot.state
     where = f"node {snapshot.node}" if snapshot.node else "standalone server"
     doing = f"{count(state['clients'], 'client')} · {count(state['transactions'], 'open transaction')}"
@@ -52,6 +53,7 @@ def _state(snapshot: Snapshot) -> Html:
 
 
 def _findings(snapshot: Snapshot) -> Html:
+    """Render the current problems under a headline that counts them, or "No problems"."""
     found = find(snapshot)
     if not found:
         return element("h1", "No problems", class_="fine", aria_live="polite")
@@ -65,6 +67,7 @@ def _findings(snapshot: Snapshot) -> Html:
 
 
 def _finding(one: Finding, now: float) -> Html:
+    """Render one problem as a list item with its severity, description, duration and advice."""
     return element(
         "li",
         element("span", _LEVELS[one.level], class_="level"),

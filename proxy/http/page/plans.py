@@ -43,6 +43,7 @@ def _branches(values: Mapping[str, Any]) -> list[Html]:
 
 
 def _render_value(name: str, value: Any) -> list[Child]:
+    """Render a plan field's value: objects as nested lists, SQL preformatted, and the rest as text."""
     if isinstance(value, dict):
         return [element("ul", *_branches(value))]
     if isinstance(value, list) and value and isinstance(value[0], dict):

@@ -24,6 +24,7 @@ def slow(snapshot: Snapshot) -> Html:
 
 
 def _slow(one: SlowQuery) -> Html:
+    """Render a slow statement's list entry with its duration, outcome, row count, user, SQL and plan."""
     ended = "at " if one.error is None else f"failed ({one.error}) at "
     waited = f", waited {duration(one.wait_ms / 1000)} for locks" if one.wait_ms >= 1 else ""
     return element(

@@ -75,6 +75,10 @@ def turn_off(guest: Guest) -> None:
 
 
 def _ask(guest: Guest, archive_request: ArchiveRequest) -> Any:
+    """Send an archive request to a group's primary, adopt its clock, and return its status fields or None.
+
+    Raises errors.Error, also if a request other than a backup takes too long.
+    """
     ends_at = time.monotonic() + (
         math.inf if archive_request.backs_up else archive_request.flush_s + _ANSWER_S
     )
@@ -124,6 +128,7 @@ class ArchiveService:
         return self._reached_us
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Run an archive request on the primary, sending keepalives, and reply with the status and the clock."""
         if self._gateway is None or not cluster_of(self._gateway).is_primary:
             raise not_primary("another node is responsible for archiving")
         payload = json.loads(request)
@@ -138,6 +143,10 @@ class ArchiveService:
             yield json.dumps({"status": done.result(), "time_us": CLOCK.last_us}).encode()
 
     def _fulfil(self, gateway: Gateway, id_: str, archive_request: ArchiveRequest) -> dict[str, Any] | None:
+        """Apply a request's archive settings, back up and flush as asked, and return the status fields.
+
+        A request without a location turns archiving off, and returns None.
+        """
         if not archive_request.settings.location:
             self._configure(gateway, {"location": ""})
             return None
@@ -173,6 +182,7 @@ class ArchiveService:
         return asdict(archiver.status())
 
     def _configure(self, gateway: Gateway, wanted: dict[str, Any]) -> None:
+        """Apply the archive settings that differ. Raises a retryable error if another change is in progress."""
         def changes() -> dict[str, Any]:
             now = asdict(gateway.catalog.archive)
             return {name: value for name, value in wanted.items() if value != now[name]}
@@ -188,4 +198,5 @@ class ArchiveService:
 
 
 def _busy() -> OperationalError:
+    """Return the retryable error (57P03) for a request that is still waiting for the archive storage."""
     return OperationalError("waiting for the archive storage", sqlstate="57P03", retryable=True)

@@ -73,6 +73,7 @@ class Child:
             self._process.wait()
 
     def _send(self, message: object) -> None:
+        """Send a pickled message through the pipe to the child process, or nothing if that has exited."""
         with suppress(BrokenPipeError):  # The process has exited, which `exit_code` reports.
             self._pipe.send(message)
 

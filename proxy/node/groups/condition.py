@@ -41,7 +41,7 @@ def condition_of(gateway: Gateway) -> Condition:
 
 
 def serve_condition(links: Links, gateway: Gateway) -> None:
-    """Answer `ask_condition` from now on."""
+    """Register the service that reports this group's health and prepared transactions to other nodes."""
 
     def answer(*_: object) -> Iterable[bytes]:
         if not gateway.accepts_writes:

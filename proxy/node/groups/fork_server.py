@@ -30,7 +30,7 @@ _ANSWER_S = 30.0
 
 
 class Forked:
-    """A child of this process, with the methods of `subprocess.Popen` that `Child` needs. Used by one thread."""
+    """A `Forked` is a child process with the methods of `subprocess.Popen` that `Child` needs, for one thread."""
 
     def __init__(self, process_id: int) -> None:
         self._id = process_id
@@ -88,6 +88,7 @@ class ForkServer:
 
 
 def _serve(requests: socket.socket, main: Callable[[], int]) -> int:
+    """Fork a process that runs `main` for each request, and reply with its ID, until the node disconnects."""
     _become(SERVER_NAME)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, signal.SIG_DFL)

@@ -110,6 +110,7 @@ class Guest:
         return self._has_all(self._known.values())
 
     def _has_all(self, members: Iterable[MemberStatus]) -> bool:
+        """Return whether every node of the group has a live member among these."""
         return {node_of_member(one.name) for one in members if one.is_present}.issuperset(self.group.nodes)
 
     def execute(self, *statements: str) -> list[Row]:
@@ -143,6 +144,7 @@ class Guest:
             raise
 
     def _no_primary(self) -> OperationalError:
+        """Return the retryable error (57P03) that the group currently has no primary."""
         return OperationalError(
             f'the group "{self.group.name}" has no primary at the moment', sqlstate="57P03", retryable=True
         )
@@ -202,10 +204,12 @@ class Guest:
                 self._sessions.give_up(one.number)
 
     def _mark_used(self) -> None:
+        """Record that the group is in use, so that its members are pinged for at least `_NEEDED_S`."""
         self._needed_s = time.monotonic()
         self._links.watch(True)
 
     def _is_silent(self, node: MemberStatus) -> bool:
+        """Return whether a member that was heard from before has been silent for more than `_SILENT_S`."""
         heard_s = self._links.last_heard_s(node.number)
         return heard_s is not None and time.monotonic() - heard_s > _SILENT_S
 

@@ -79,6 +79,7 @@ class GroupNode:
             self._failed(group, f"could not start: {error}")
 
     def _failed(self, group: Group, what: str) -> None:
+        """Log why a group's process failed, and double the restart delay, or reset it after a long run."""
         was_steady = time.monotonic() - self._started_s > _STEADY_S
         self._pause_s = 0.0 if was_steady else min(max(_PAUSE_S, 2 * self._pause_s), _PAUSE_MAX_S)
         log.warning('process for group "%s" %s; retrying in %g s', group.name, what, self._pause_s)
