@@ -63,6 +63,7 @@ def draw(chart: Chart, columns: int, lines: int, colour: bool) -> str:
 
 
 def _is_numeric(values: Sequence[object]) -> bool:
+    """Return whether a column has at least one number and otherwise only NULLs. Booleans are not numbers."""
     known = [value for value in values if value is not None]
     return bool(known) and all(
         isinstance(value, int | float | Decimal) and not isinstance(value, bool) for value in known
@@ -70,6 +71,7 @@ def _is_numeric(values: Sequence[object]) -> bool:
 
 
 def _number(value: object) -> float | None:
+    """Return a value as a float, or None if it is not a finite number."""
     if not isinstance(value, int | float | Decimal):
         return None
     number = float(value)
@@ -145,12 +147,14 @@ def _bar(value: float | None, low: float, high: float, width: int) -> str:
 
 
 def _format_number(value: float) -> str:
+    """Format a bar's value: whole or with two decimals, or to three digits if it is very small or large."""
     if value == int(value) and abs(value) < 1e15:
         return f"{int(value):,}"
     return f"{value:,.2f}" if 0.1 <= abs(value) < 1e9 else f"{value:.3g}"
 
 
 def _painted(text: str, number: int, colour: bool) -> str:
+    """Wrap text in the ANSI color of series `number`, or return it unchanged if color is off."""
     return f"\x1b[{_CODES[_COLOURS[number % len(_COLOURS)]]}m{text}\x1b[0m" if colour else text
 
 
@@ -185,6 +189,7 @@ def _lines(chart: Chart, points: Sequence[float | None], columns: int, lines: in
 
 
 def _ticks(points: Sequence[float], count: int) -> list[float]:
+    """Return `count` evenly spaced axis positions over the range of `points`, or one if they are all equal."""
     low, high = min(points), max(points)
     if low == high:
         return [low]

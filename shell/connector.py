@@ -59,6 +59,7 @@ def _open_embedded(place: Path | None, shards: int | None) -> Database:
 
 
 def _ask_password(user: str) -> str:
+    """Prompt for a user's password without echo. Return "" at end of input."""
     from getpass import getpass
 
     try:

@@ -233,6 +233,7 @@ class Interpreter:
         run_command(self, f"\\copy {sql.lstrip()[len('COPY') :]}")
 
     def _run_command(self, line: CommandLine) -> None:
+        """Echo and run one shell command, and print the session's notices."""
         from .commands import run_command
 
         if not self.source.skips:
@@ -268,6 +269,7 @@ class Interpreter:
             variables["LAST_ERROR_SQLSTATE"], variables["LAST_ERROR_MESSAGE"] = error.sqlstate, error.message
 
     def _exit_code_of(self, error: Error) -> int:
+        """Return an error's exit code: server unreachable, timeout or SQL error. This may first reconnect."""
         if self._is_cut_off(error):
             return exit_codes.NO_DATABASE
         if error.sqlstate in _STOPPED and "timeout" in error.message:
@@ -333,6 +335,7 @@ class Interpreter:
         self.output.notice(message.rstrip())
 
     def _failed(self, exit_code: int) -> None:
+        """Record the exit code if this is the first failure. Raises StopScript if `stop_on_error` is set."""
         if self.exit_code == exit_codes.SUCCESS:
             self.exit_code = exit_code
         if self.settings.stop_on_error:
@@ -378,10 +381,12 @@ class Interpreter:
                 self.output.notice(message)
 
     def _echo(self, text: str) -> None:
+        """Print `text` as a notice, unless it is empty."""
         if text:
             self.output.notice(text)
 
     def _execute_and_print(self, sql: str) -> None:
+        """Run a statement, reconnecting first if needed, and print its plan, rows or command tag."""
         if self.session.closed:
             self._reconnect()
         result = self.session.execute(sql, arrow=self.output.wants_arrow())
@@ -404,8 +409,10 @@ class Interpreter:
             raise QueryCanceledError("the statement was canceled")
 
     def _cancel(self) -> None:
+        """Cancel the session's running statement, and stop the printing of its rows."""
         self._cancelled.set()
         self.session.cancel()
 
     def _echoed(self, text: str) -> str:
+        """Return `text` if the `echo` setting is on, or else ""."""
         return text if self.settings.echo else ""

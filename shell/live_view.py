@@ -116,6 +116,7 @@ class LiveView:
         return summary(self._steps, spent_s) if has_succeeded else ""
 
     def _show(self) -> None:
+        """Start the self-refreshing progress display on standard error, unless the view was hidden."""
         from rich.console import Console
         from rich.live import Live
 
@@ -134,6 +135,7 @@ class LiveView:
             self._live.start()
 
     def _drawn(self, columns: int, lines: int) -> RenderableType:
+        """Render the latest progress and the elapsed time to fit a terminal of this size."""
         bars = bars_of(self._steps, max(lines - _LINES_AROUND, 1))
         return draw(bars, time.monotonic() - self._begun_at, columns)
 
@@ -152,6 +154,7 @@ class LiveView:
 
 
 def _progress_query(session: Session | RemoteSession) -> str:
+    """Return the SQL that selects a session's rows of `duckraft.progress`."""
     from duckraft.engine.session import Session
 
     if isinstance(session, Session):
@@ -183,6 +186,7 @@ def bars_of(steps: Sequence[Step], count_max: int) -> list[Bar]:
 
 
 def _bar_of(step: Step) -> Bar:
+    """Convert one progress row to a bar, labeled with its node and its shard or number of shards."""
     if step.part is None:
         done = None if step.percent is None else step.percent / 100
         return Bar(
@@ -196,7 +200,7 @@ def _bar_of(step: Step) -> Bar:
 
 
 def draw(bars: Sequence[Bar], elapsed_s: float, columns: int) -> RenderableType:
-    """Render the current state of the view."""
+    """Render the elapsed time, and each progress bar with its percentage, rows and bytes."""
     from rich.console import Group
     from rich.progress_bar import ProgressBar
     from rich.table import Table
@@ -238,11 +242,13 @@ def summary(steps: Sequence[Step], spent_s: float) -> str:
 
 
 def _sum(numbers: Sequence[int | None]) -> int | None:
+    """Return the sum of the numbers that are not None, or None if there are none."""
     known = [number for number in numbers if number is not None]
     return sum(known) if known else None
 
 
 def _count(count: int, noun: str) -> str:
+    """Format a count with its noun, such as `1 row` or `1,200 rows`."""
     return f"{count:,} {noun}" if count == 1 else f"{count:,} {noun}s"
 
 

@@ -55,6 +55,7 @@ class LocalFile:
             yield batch
 
     def _read(self, columns: Sequence[Column], selected: str, batch_rows: int) -> Iterator[list[Row]]:
+        """COPY the file into a scratch table, and yield batches of the select list `selected` over its rows."""
         with self._session() as session:
             types = ", ".join(f"{quote_identifier(column.name)} {column.type}" for column in columns)
             session.execute(f"CREATE TEMP TABLE rows ({types})")
@@ -66,5 +67,6 @@ class LocalFile:
 
     @contextmanager
     def _session(self) -> Iterator[Session]:
+        """Yield a session on a scratch in-memory database, which is discarded afterwards."""
         with Database.open(shards=1, threads=1) as database, database.session() as session:
             yield session

@@ -42,6 +42,7 @@ class Output:
 
     @property
     def _destination(self) -> Destination | None:
+        """Return the file or pipe that gets the next result, or None for standard output."""
         return self._next or self._redirection
 
     @property
@@ -103,6 +104,7 @@ class Output:
             self.end_next()
 
     def _print(self, result: Result, check_cancelled: Callable[[], None]) -> None:
+        """Stream a result to the row stream in the selected text format, followed at the prompt by its row count."""
         settings, form = self.settings, FORMATS[self._format_name]
         count = 0
 
@@ -138,6 +140,7 @@ class Output:
             self.notice(f"({count:,} {'row' if count == 1 else 'rows'})")
 
     def _write_file(self, form: str, result: Result, check_cancelled: Callable[[], None]) -> None:
+        """Write a result in a binary format. Raises ProgrammingError for a terminal or a file that has a result."""
         destination = self._destination
         if destination is None and sys.stdout.isatty():
             raise ProgrammingError(
@@ -204,6 +207,7 @@ class Output:
         return True
 
     def _announced(self, pieces: Iterable[str]) -> Iterator[str]:
+        """Yield the pieces, calling `before_text` ahead of each so that any progress view is removed."""
         for piece in pieces:
             self.before_text()
             yield piece
@@ -256,6 +260,7 @@ class Output:
         self._print_to_stderr(visible(text))
 
     def _print_to_stderr(self, text: str) -> None:
+        """Remove any progress view, and write and flush a line to standard error."""
         self.before_text()
         sys.stderr.write(text + "\n")
         sys.stderr.flush()
@@ -274,6 +279,7 @@ class Output:
         self._print_diagnostic(f"{place}: ERROR: {message}" if place else f"ERROR: {message}")
 
     def _print_diagnostic(self, error_text: str) -> None:
+        """Print an error or warning to standard error, with its severity highlighted if color is on."""
         self._print_to_stderr(coloured(error_text, sys.stderr, THEMES[self.settings.theme]))
 
 

@@ -59,6 +59,7 @@ def _visible(value: Any) -> Any:
 
 
 def _tree(values: Values) -> Tree:
+    """Build a plan's display tree: its tier, reason, timings, tables, SQL and merge step."""
     from rich.tree import Tree
 
     tier = values["tier"]
@@ -90,6 +91,7 @@ def _tree(values: Values) -> Tree:
 
 
 def _add_merge(tree: Tree, values: Values) -> None:
+    """Add a branch for the merge step to a plan tree, with its cost, SQL and fragments."""
     merge = values["merge"]
     branch = tree.add(_line(("merge", "bold"), (f"  {_cost(merge)}" if "work_ms" in merge else "", "dim")))
     branch.add(_sql(merge["sql"]))
@@ -98,6 +100,7 @@ def _add_merge(tree: Tree, values: Values) -> None:
 
 
 def _add_fragment(tree: Tree, fragment: Values, title: str) -> None:
+    """Add a branch for a fragment, with its shards, SQL, tables, statistics and the fragments that feed it."""
     shards = fragment["shards"]
     numbers = ", ".join(str(shard["shard"]) for shard in shards)
     where = f" on {'shard' if len(shards) == 1 else 'shards'} {numbers}"
@@ -138,6 +141,7 @@ def _shard_table(shards: list[Values]) -> RenderableType:
 
 
 def _table_line(table: Values) -> RenderableType:
+    """Return the plan line that says which of a table's shards are used, and why."""
     if table["reference"]:
         shards = "reference"
     elif len(table["shards"]) == table["of"]:
@@ -149,32 +153,38 @@ def _table_line(table: Values) -> RenderableType:
 
 
 def _titled(values: Values) -> str:
+    """Return the text after a plan's title, which explains its tier. It is "" for DML on sharded tables."""
     if values["tier"] == "change":
         return "" if values["tables"] else ": no sharded table is involved"
     return TIERS[Tier(values["tier"])].removeprefix(values["tier"].capitalize())
 
 
 def _cost(part: Values) -> str:
+    """Format a plan step's measured rows, bytes and work time."""
     return (
         f"{_count(part['rows'], 'row')}, {_count(part['bytes'], 'byte')}, {part['work_ms']:,.1f} ms of work"
     )
 
 
 def _count(number: int, noun: str) -> str:
+    """Format a count with its noun, such as `1 row` or `1,200 rows`."""
     return f"{number:,} {noun}" if number == 1 else f"{number:,} {noun}s"
 
 
 def _labelled(label: str, text: str) -> RenderableType:
+    """Return the line `label: text`, with the label dimmed."""
     return _line((f"{label}: ", "dim"), (text, ""))
 
 
 def _sql(text: str) -> RenderableType:
+    """Return SQL as a syntax-highlighted, word-wrapped block."""
     from rich.syntax import Syntax
 
     return Syntax(text.strip(), "sql", theme="ansi_dark", word_wrap=True, background_color="default")
 
 
 def _line(*parts: tuple[str, str]) -> RenderableType:
+    """Join pairs of text and style into one styled line."""
     from rich.text import Text
 
     return Text.assemble(*parts)

@@ -58,6 +58,7 @@ def run_program(
 def _open_shell(
     place: Path | str | None, shards: int | None, settings: Settings, output: Output
 ) -> Interpreter:
+    """Open the database and return an interpreter with a session on it. Close the database if that fails."""
     database, place = open_database(place, shards, settings)
     try:
         return Interpreter(database, settings, output, place)
@@ -67,6 +68,7 @@ def _open_shell(
 
 
 def _run(shell: Interpreter, steps: Sequence[Step], interactive: bool, single_transaction: bool) -> int:
+    """Run the startup script and the prompt, or else the steps. Close the shell and return the exit code."""
     try:
         if interactive:
             from .prompt.loop import run_prompt
@@ -99,6 +101,7 @@ def _run_startup_script(shell: Interpreter) -> None:
 
 
 def _close(shell: Interpreter) -> None:
+    """Close the shell's output and session. A write error is reported, and makes the exit code nonzero."""
     try:
         shell.close()
     except BrokenPipeError:

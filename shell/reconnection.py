@@ -35,7 +35,7 @@ class SessionObjects:
         self._prepared: dict[str, None] = {}
 
     def note(self, sql: str) -> None:
-        """Record the effect of a successful statement."""
+        """Record the setting, temporary table or prepared statement that a successful statement made or dropped."""
         lexemes = [one for one in significant(sql[:_HEAD_CHARS]) if one.upper not in _NOISE_WORDS]
         words = [one.upper for one in lexemes[:4]]
         match words:

@@ -94,6 +94,7 @@ def restore_command(
 
 
 def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
+    """Print a table of an archive's base backups, with the time range that each can restore."""
     from duckraft.engine.restore import list_backups
     from duckraft.engine.storage.archive.timeline import format_time
 
@@ -111,6 +112,7 @@ def _list(archive: str, timeline: str | None, key_file: str | None) -> None:
 
 
 def _print_summary(done: Restoration, took_s: float, *, follows: bool) -> None:
+    """Print what was restored and to which point in time, and the commands that run the copy."""
     from duckraft.engine.consensus.coordination.outline import home_in
     from duckraft.engine.storage.archive.timeline import format_time
 

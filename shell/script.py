@@ -111,6 +111,7 @@ class Reader:
             self._statement = 0
 
     def _items(self, text: str, at_end: bool) -> Iterator[Item]:
+        """Scan the unread part of `text`, and yield each statement and command that is complete."""
         position = self._read_to
         while True:
             if self._statement is not None and (plain := _PLAIN.match(text, position)) is not None:
@@ -141,6 +142,7 @@ class Reader:
         self._read_to = len(text)
 
     def _begins_command(self, text: str, lexeme: Lexeme) -> bool:
+        """Return whether a lexeme starts a shell command: a backslash, or a line's `.word` between statements."""
         if lexeme.text == "\\":
             return True
         return (

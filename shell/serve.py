@@ -68,6 +68,7 @@ def announce(protocol: str, address: Address) -> None:
 
 
 def _fail(error: Error, code: int) -> int:
+    """Print an error to standard error, and return the exit code `code`."""
     print(describe(error), file=sys.stderr)
     return code
 

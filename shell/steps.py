@@ -53,6 +53,7 @@ def run_steps(shell: Interpreter, steps: Sequence[Step], single_transaction: boo
 
 
 def _run_step(shell: Interpreter, step: Step) -> None:
+    """Run the text of one `-c`, the script of one `-f`, or standard input."""
     if not step.is_file:
         shell.run_text(step.text, "<command>")
     elif step.text == "-":

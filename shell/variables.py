@@ -126,4 +126,5 @@ def _ends_with_one_colon(symbol: str) -> bool:
 
 
 def _is_value(lexeme: Lexeme) -> bool:
+    """Return whether a lexeme can end an operand: a word, a literal or a closing bracket."""
     return lexeme.text in _CLOSING if lexeme.kind is Kind.SYMBOL else lexeme.kind is not Kind.COMMENT

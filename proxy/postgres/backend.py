@@ -86,7 +86,11 @@ class Backend:
             self._failed(message, as_error(error))
 
     def try_cached(self, data: bytes) -> bytes | Task[None] | None:
-        """Implement `WireProtocol.answer_at_once` for a series of messages that has a cached plan."""
+        """Answer a series of messages from its cached plan, on the event loop.
+
+        Return the response, or a task that sends it if the plan has to wait, or None if a worker must handle the
+        series.
+        """
         if (series := cached_series.find(data, self._state, self._portals)) is None:
             return None
         if (answer := series.try_answer()) is None:
@@ -95,6 +99,7 @@ class Backend:
         return answer
 
     def _run_cached(self, series: cached_series.CachedSeries, data: bytes) -> Task[None]:
+        """Run a cached plan that may wait, and send its response or error. If it declines, requeue the messages."""
         try:
             answer = yield from series.task()
         except Exception as error:
@@ -128,6 +133,7 @@ class Backend:
     # Simple query.
 
     def _query(self, message: messages.Query) -> None:
+        """Handle a simple Query: run its statements, commit any implicit transaction, and send ReadyForQuery."""
         self._close_portal("")
         self._statements.pop("", None)
         self._state.resume()
@@ -145,6 +151,7 @@ class Backend:
         self._ready()
 
     def _run_simple(self, prepared: Prepared) -> None:
+        """Run one statement of a simple Query, and send its row description, rows and command tag."""
         if isinstance(prepared.own, CopyIn | CopyOut):
             self._copy(prepared, prepared.own)
             return
@@ -168,6 +175,7 @@ class Backend:
     # Extended query.
 
     def _parse(self, message: messages.Parse) -> None:
+        """Handle Parse: prepare a single statement, store it under its name, and send ParseComplete."""
         self.is_cacheable = False
         self._state.resume()
         if not message.name:
@@ -187,6 +195,7 @@ class Backend:
         self._link.send(writer.parse_complete())
 
     def _bind(self, message: messages.Bind) -> None:
+        """Handle Bind: decode the parameter values, create the portal, and send BindComplete."""
         prepared = self._statement(message.statement)
         if not prepared.is_literal:
             self.is_cacheable = False
@@ -208,6 +217,7 @@ class Backend:
         self._link.send(writer.bind_complete())
 
     def _describe(self, message: messages.Describe) -> None:
+        """Handle Describe: send the result columns of a statement, cursor or portal, or else NoData."""
         if message.kind == "S":
             self._describe_statement(self._statement(message.name))
             return
@@ -231,6 +241,7 @@ class Backend:
         self._link.send(portal.shape.description if portal.shape is not None else writer.no_data())
 
     def _describe_statement(self, prepared: Prepared) -> None:
+        """Send a prepared statement's ParameterDescription, and then its RowDescription or NoData."""
         columns = self._columns(prepared)
         self._link.send(writer.parameter_description(prepared.types))
         if columns:
@@ -239,6 +250,7 @@ class Backend:
             self._link.send(writer.no_data())
 
     def _execute(self, message: messages.Execute) -> None:
+        """Handle Execute: start or resume a portal, and send its rows and CommandComplete or PortalSuspended."""
         portal = self._portal(message.portal)
         prepared = portal.prepared
         if not prepared.sql:
@@ -297,6 +309,7 @@ class Backend:
         return count > 0
 
     def _close(self, message: messages.Close) -> None:
+        """Handle Close: drop the named statement, portal or cursor if it exists, and send CloseComplete."""
         self.is_cacheable = False
         if message.kind == "S":
             self._statements.pop(message.name, None)
@@ -307,20 +320,24 @@ class Backend:
         self._link.send(writer.close_complete())
 
     def _flush(self, _: messages.Flush) -> None:
+        """Handle Flush: send the buffered output to the client."""
         self._link.flush()
 
     def _sync(self, _: messages.Sync) -> None:
+        """Handle Sync: commit the implicit transaction, close the portals if idle, and send ReadyForQuery."""
         self._commit_implicit()
         if self._portals and self.status == b"I":
             self._close_portals()
         self._ready()
 
     def _function_call(self, _: messages.FunctionCall) -> None:
+        """Reject the legacy FunctionCall message with NotSupportedError."""
         raise NotSupportedError(
             "the function call message is not supported", hint="Use SELECT function(…) instead."
         )
 
     def _malformed(self, message: messages.Malformed) -> None:
+        """Raise the error of a message that could not be decoded."""
         raise message.error
 
     # Helpers for both simple and extended queries.
@@ -339,6 +356,7 @@ class Backend:
             result.close()
 
     def _start(self, prepared: Prepared, values: list[Any] | None) -> Result:
+        """Execute a prepared statement with its parameter values, and return the result with its rows unread."""
         self._begin_statement(prepared)
         if prepared.kind is StatementKind.TRANSACTION:
             return self._transact(prepared.sql)
@@ -348,6 +366,7 @@ class Backend:
             return self._preparer.run(prepared, values)
 
     def _begin_statement(self, prepared: Prepared) -> None:
+        """Count a statement. Outside a transaction, wait while the server is paused, unless its kind is exempt."""
         self._counts.statements += 1
         if prepared.kind not in RUN_WHILE_PAUSED and not self._state.in_transaction:
             self._link.wait_while_paused()
@@ -367,6 +386,7 @@ class Backend:
         return result
 
     def _copy(self, prepared: Prepared, copy: CopyIn | CopyOut) -> None:
+        """Run COPY TO STDOUT or COPY FROM STDIN, exchanging the data with the client, and send the row count."""
         self._begin_statement(prepared)
         if isinstance(copy, CopyOut):
             self._link.send(writer.copy_out_response(copy.format, len(copy.columns)))
@@ -395,6 +415,7 @@ class Backend:
         self._complete(f"COPY {count}")
 
     def _take_rows(self, copy: CopyIn) -> int:
+        """Feed the client's CopyData into a COPY until CopyDone, and return the number of rows loaded."""
         while True:
             match self._link.receive():
                 case messages.CopyData(data):
@@ -444,12 +465,14 @@ class Backend:
         return isinstance(peek(ahead), messages.Sync)
 
     def _commit_implicit(self) -> None:
+        """Commit the open transaction if the backend began it, rather than the client."""
         if self._implicit:
             self._implicit = False
             if self._state.in_transaction:
                 self._state.session.execute("COMMIT")
 
     def _failed(self, message: messages.Message, error: Error) -> None:
+        """Send a message's error, and roll back an implicit transaction or mark an explicit one as failed."""
         self._counts.errors += 1
         self.is_cacheable = False
         if self._implicit:
@@ -463,6 +486,7 @@ class Backend:
             self._ready()
 
     def _roll_back(self) -> None:
+        """Roll back the open transaction, if any. An error is logged instead of raised."""
         try:
             if self._state.in_transaction:
                 self._state.session.execute("ROLLBACK")
@@ -483,12 +507,14 @@ class Backend:
             self._link.send(writer.parameter_status(name, value))
 
     def _ready(self) -> None:
+        """End a query cycle: report changed settings, send ReadyForQuery and flush."""
         self._preparer.has_caught_up = False
         self._settle()
         self._link.send(writer.ready_for_query(self.status))
         self._link.flush()
 
     def _statement(self, name: str) -> Prepared:
+        """Return the named prepared statement, prepared again if it is stale. Raises ProgrammingError (26000)."""
         known = self._statements.get(name)
         if known is None:
             what = f'prepared statement "{name}"' if name else "unnamed prepared statement"
@@ -497,17 +523,20 @@ class Backend:
         return known
 
     def _portal(self, name: str) -> Portal:
+        """Return the portal with this name. Raises ProgrammingError (34000) if there is none."""
         known = self._portals.get(name)
         if known is None:
             raise ProgrammingError(f'portal "{name}" does not exist', sqlstate="34000")
         return known
 
     def _close_portal(self, name: str) -> None:
+        """Drop the named portal, if it exists, and close its unfinished result."""
         portal = self._portals.pop(name, None)
         if portal is not None and portal.result is not None:
             portal.result.close()
 
     def _close_portals(self) -> None:
+        """Drop all portals and close their unfinished results."""
         for name in list(self._portals):
             self._close_portal(name)
 

@@ -66,6 +66,7 @@ class CachedSeries:
         return None if result is None else self._answer(result)
 
     def _answer(self, result: Result) -> bytes | None:
+        """Encode the whole response, through ReadyForQuery, and update the portals. None means that the rows failed."""
         state, prepared, shape, answer, count = self.state, self.prepared, self.shape, self.head, 0
         context = state.session.context
         if shape is not None:

@@ -114,7 +114,7 @@ class PostgresConnection(Connection[messages.Message]):
         return True
 
     async def _encrypt_directly(self, begun: bytes) -> bool:
-        """Start TLS as `encrypt` does. Like PostgreSQL, disconnect a client that negotiates another ALPN protocol."""
+        """Start direct TLS and return whether it succeeded. Like PostgreSQL, reject any other ALPN protocol."""
         if not await self.encrypt(begun):
             return False
         transport = self.transport
@@ -150,12 +150,13 @@ class PostgresConnection(Connection[messages.Message]):
         self._series = Series(data, found[-1])
 
     def _end_series(self, backend: Backend, series: Series) -> None:
+        """Stop recording a series, and cache its response if it is constant and no transaction is open."""
         self._series = None
         if backend.is_cacheable and backend.status == b"I" and len(self._known) < _CACHED_RESPONSES_MAX:
             self._known[series.data] = b"".join(series.sent)
 
     def send(self, data: bytes, *more: Piece) -> None:
-        """Send bytes. Raises ConnectionLost."""
+        """Send bytes to the client, and record them if the response may be cached. Raises ConnectionLost."""
         series, backend = self._series, self._backend
         if series is not None and backend is not None and backend.is_cacheable:
             series.sent.append(b"".join((data, *more)))
@@ -282,6 +283,7 @@ class PostgresConnection(Connection[messages.Message]):
         self.flush()
 
     def _check_encryption(self) -> None:
+        """Raise OperationalError (28000) if the server requires TLS and the connection is not private."""
         if self.server.requires_tls and not self.is_private:
             raise OperationalError(
                 "this server accepts only encrypted connections",

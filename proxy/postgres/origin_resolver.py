@@ -119,6 +119,7 @@ class Resolver:
         return self._joined([self._source(node, ctes)], node, ctes)
 
     def _joined(self, sources: list[_Source], node: exp.Expr, ctes: dict[str, Columns]) -> list[_Source]:
+        """Return `sources` plus the FROM items joined to `node`, marking the columns that USING or NATURAL merges."""
         for join in node.args.get("joins") or []:
             kind = str(join.args.get("kind") or "").upper()
             if kind in ("SEMI", "ANTI"):
@@ -138,6 +139,7 @@ class Resolver:
         return sources
 
     def _source(self, node: Any, ctes: dict[str, Columns]) -> _Source:
+        """Return the name and columns of one FROM item, such as a table, CTE or subquery."""
         alias = node.args.get("alias")
         if isinstance(node, exp.Table) and isinstance(node.this, exp.Identifier):
             parts = tuple(part.name for part in node.parts)
@@ -168,6 +170,7 @@ class Resolver:
         return found
 
     def _expression(self, node: Any, sources: Sequence[_Source], ctes: dict[str, Columns]) -> Origin:
+        """Return a select item's origin: its source column, just a type for a subquery or array, or `NO_ORIGIN`."""
         if isinstance(node, exp.Alias | exp.Paren):
             return self._expression(node.this, sources, ctes)
         if isinstance(node, exp.Column):
@@ -196,6 +199,7 @@ def _names(sources: Sequence[_Source]) -> frozenset[str]:
 
 
 def _column(node: exp.Column, sources: Sequence[_Source]) -> Origin:
+    """Return the origin of a column reference from the first FROM item that has it, or `NO_ORIGIN`."""
     table, name = folded(node.table), folded(node.name)
     for source in sources:
         if not table or source.name == table:

@@ -31,12 +31,12 @@ _MOST_SHAPES = 2048
 
 
 def _origins(_gateway: Gateway) -> BoundedCache[tuple[int, str], tuple[Origin, ...]]:
-    """A database caches the origins of result columns by catalog version and shape."""
+    """Create a database's cache of result column origins, keyed by catalog version and statement shape."""
     return BoundedCache(_MOST_SHAPES)
 
 
 def origins(context: Context, sql: str) -> tuple[Origin, ...]:
-    """Return the origins of the result columns of DuckDB SQL, or an empty tuple if they are unknown."""
+    """Return the source table and column of each result column of DuckDB SQL, or () if they are unknown."""
     gateway = context.gateway
     known = gateway.shared(_origins)
     key = gateway.catalog.version, (fingerprint(sql) or (sql,))[0]
@@ -59,6 +59,7 @@ def client_columns(columns: Sequence[Column], found: Sequence[Origin], query: st
 
 
 def _resolved(context: Context, sql: str) -> tuple[Origin, ...]:
+    """Parse a statement and trace its result columns to their tables, uncached. Return () on failure."""
     from .origin_resolver import Resolver, UnresolvedError  # Imported lazily: it needs sqlglot.
 
     try:

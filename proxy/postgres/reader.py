@@ -198,6 +198,7 @@ def sasl_initial_response(data: bytes) -> tuple[str, bytes]:
 
 
 def _startup(version: int, body: bytes) -> StartupMessage:
+    """Decode a startup packet's version and parameters. Raises errors.Error if malformed or not version 3."""
     major, minor = version >> 16, version & 0xFFFF
     if major != 3:
         raise NotSupportedError(
@@ -215,6 +216,7 @@ def _startup(version: int, body: bytes) -> StartupMessage:
 
 
 def _cancel_request(body: bytes) -> CancelRequest:
+    """Decode the process ID and secret key of a CancelRequest."""
     if not 4 < len(body) <= 4 + MAX_CANCEL_KEY_BYTES:
         raise _violation("cancel request has no key")
     return CancelRequest(_signed_32(body, 0)[0], body[4:])
@@ -240,6 +242,7 @@ def merge_copy_data(messages: Sequence[Message]) -> list[Message]:
 
 
 def _bind(body: bytes) -> Bind:
+    """Decode a Bind message: portal and statement names, format codes and raw parameter values."""
     portal_end = body.index(0)
     statement_end = body.index(0, portal_end + 1)
     at = statement_end + 1
@@ -277,6 +280,7 @@ def _bind(body: bytes) -> Bind:
 
 
 def _parse(body: bytes) -> Parse:
+    """Decode a Parse message: statement name, SQL text and parameter type OIDs."""
     name_end = body.index(0)
     sql_end = body.index(0, name_end + 1)
     (count,) = _unsigned_16(body, sql_end + 1)
@@ -287,6 +291,7 @@ def _parse(body: bytes) -> Parse:
 
 
 def _execute(body: bytes) -> Execute:
+    """Decode an Execute message: portal name and row limit. A negative limit becomes 0, which means none."""
     if body == b"\0\0\0\0\0":
         return _WHOLE_EXECUTION
     end = body.index(0)
@@ -297,14 +302,17 @@ def _execute(body: bytes) -> Execute:
 
 
 def _describe(body: bytes) -> Describe:
+    """Decode a Describe message, which names a prepared statement or a portal."""
     return _PORTAL_DESCRIPTION if body == b"P\0" else Describe(*_named(body))
 
 
 def _close(body: bytes) -> Close:
+    """Decode a Close message, which names a prepared statement or a portal."""
     return Close(*_named(body))
 
 
 def _named(body: bytes) -> tuple[Kind, str]:
+    """Decode the target of Describe or Close: S (statement) or P (portal), and its name."""
     kind = body[:1]
     if kind != b"S" and kind != b"P":
         raise _violation(
@@ -314,20 +322,24 @@ def _named(body: bytes) -> tuple[Kind, str]:
 
 
 def _text(body: bytes) -> str:
+    """Decode a message body that is exactly one NUL-terminated UTF-8 string."""
     if body.index(0) + 1 != len(body):
         raise _trailing_data_error()
     return body[:-1].decode()
 
 
 def _query(body: bytes) -> Query:
+    """Decode the SQL text of a simple Query message."""
     return Query(_text(body))
 
 
 def _copy_fail(body: bytes) -> CopyFail:
+    """Decode a CopyFail message, which carries the client's reason for aborting."""
     return CopyFail(_text(body))
 
 
 def _function_call(body: bytes) -> FunctionCall:
+    """Decode the function OID of a FunctionCall message, ignoring its arguments."""
     return FunctionCall(_unsigned_32(body, 0)[0])
 
 
@@ -358,6 +370,7 @@ _PARSERS: dict[int, Callable[[bytes], Message]] = {
 
 
 def _bad_frame(kind: int, length: int) -> OperationalError:
+    """Return the protocol error for a message with an unknown type or an invalid length."""
     shown = repr(chr(kind))
     if kind not in _PARSERS and kind not in _EMPTY:
         return _violation(f"invalid frontend message type {shown}")
@@ -374,12 +387,15 @@ def _parse_error(error: ValueError | struct.error | Error, kind: int) -> Error:
 
 
 def _violation(message: str) -> OperationalError:
+    """Return a protocol violation error (08P01) with this message."""
     return OperationalError(message, sqlstate="08P01")
 
 
 def _trailing_data_error() -> OperationalError:
+    """Return the protocol error for a message that has bytes after its last field."""
     return _violation("unexpected data at the end of a message")
 
 
 def _not_utf8() -> DataError:
+    """Return the error (22021) for a client string that is not valid UTF-8."""
     return DataError("string is not valid UTF-8", sqlstate="22021", hint="Set the client encoding to UTF-8.")

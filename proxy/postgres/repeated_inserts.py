@@ -111,6 +111,7 @@ def _queued_executions(
 
 
 def _fit(into: Destination, values: Sequence[Any]) -> bool:
+    """Return whether a row has one value per target column, each NULL or of a Python type that it accepts."""
     return len(values) == len(into.takes) and all(
         value is None or type(value) in takes.kinds for takes, value in zip(into.takes, values, strict=True)
     )

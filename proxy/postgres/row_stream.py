@@ -47,10 +47,12 @@ class RowStream:
                 return
 
     def _next_rows(self, size: int) -> tuple[bytes, int]:
+        """Fetch up to `size` rows as tuples, and return their messages and count, which is 0 at the end."""
         rows = self._result.fetchmany(size)
         return (self._encoder.rows(rows), len(rows)) if rows else (b"", 0)
 
     def _next_batch(self, limit: int) -> tuple[bytes, int]:
+        """Encode the next Arrow batch, cut to `limit` rows unless that is 0. Return its messages and row count."""
         if self._batches is None:
             self._batches = self._result.batches(_ARROW_ROWS)
         batch = self._left if self._left is not None else next(self._batches, None)

@@ -52,7 +52,7 @@ def shape_of(
     *,
     keeps: bool = False,
 ) -> Shape:
-    """Return the `Shape` of a statement's rows. `keeps` says that it is stable and may be cached."""
+    """Return a statement's RowDescription and row encoder. `keeps` says that they are stable and may be cached."""
     # The shape of a FETCH is not cached, because another cursor may take the same name.
     key = (formats, state.has_iso_intervals)
     context = state.session.context
@@ -74,7 +74,7 @@ def shape_of(
 def shape_of_text(
     state: ClientState, text: str, columns: Sequence[Column], formats: tuple[int, ...], query: str = ""
 ) -> Shape:
-    """Return the `Shape` of the rows of DuckDB SQL `text`. `query` is the text that the client wrote."""
+    """Build the RowDescription and row encoder for DuckDB SQL `text`. `query` is the text that the client wrote."""
     if columns and all(column.name == NO_COLUMN for column in columns):
         return Shape(writer.row_description([]), _WithoutColumns(()))
     found = origins(state.session.context, text) if text else ()

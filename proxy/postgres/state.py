@@ -102,7 +102,7 @@ class ClientState:
         self.session.context.notices.append(notice)
 
     def resume(self) -> None:
-        """Call `Session.resume` if the session is open, before a statement is prepared. Raises errors.Error."""
+        """Wait for any restart of DuckDB and reconnect an open session, before preparing. Raises errors.Error."""
         if self._session is not None:
             self._session.resume()
 
@@ -208,6 +208,7 @@ class ClientState:
         self.tell(Notice(warning, sqlstate="01000", severity="WARNING"))
 
     def _is_refused(self, transaction: Transaction, sql: str) -> bool:
+        """Return whether `sql` is DDL on distributed tables and the transaction REPEATABLE READ, which forbids it."""
         if (
             transaction.isolation is not Isolation.REPEATABLE_READ
             or self.session.context.gateway.groups is None

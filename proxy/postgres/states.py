@@ -200,6 +200,7 @@ class ProtocolStateMachine:
         self._transition(Event.COPIED)
 
     def _transition(self, event: Event) -> None:
+        """Advance the protocol state for a server-side event. A closed connection ignores events."""
         following = ACCEPTED[self.state].get(event)
         if following is None:
             invariant(self.state is State.CLOSED, f"{event} while the server {self.state.value}")

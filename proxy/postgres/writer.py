@@ -210,6 +210,7 @@ def copy_done() -> bytes:
 
 
 def _copy_response(kind: bytes, format: int, columns: int) -> bytes:  # noqa: A002
+    """Encode CopyInResponse or CopyOutResponse, with the same format code for every column."""
     return _message(kind, struct.pack(f"!bH{columns}H", format, columns, *[format] * columns))
 
 
@@ -234,6 +235,7 @@ def _report(
     position: int | None,
     violated: Iterable[tuple[bytes, str | None]] = (),
 ) -> bytes:
+    """Encode an ErrorResponse or NoticeResponse from its fields, omitting those that are None."""
     parts: Iterable[tuple[bytes, str | None]] = (
         (b"S", severity),
         (b"V", severity),
@@ -248,6 +250,7 @@ def _report(
 
 
 def _message(kind: bytes, body: bytes) -> bytes:
+    """Prefix a message body with its type byte and length. Raises OperationalError (54000) from 1 GB up."""
     if len(body) > _MAX_MESSAGE_BYTES:
         raise OperationalError(
             f"message of {len(body)} bytes is too long",
@@ -258,4 +261,5 @@ def _message(kind: bytes, body: bytes) -> bytes:
 
 
 def _text(text: str) -> bytes:
+    """Encode a string as NUL-terminated UTF-8, dropping any NULs inside it."""
     return text.encode(errors="replace").replace(b"\0", b"") + b"\0"

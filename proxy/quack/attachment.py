@@ -134,6 +134,7 @@ class Attachment(Connection[Job]):
             self._access.record(self.client(), "log-in")
 
     def _check_password(self, token: Token) -> None:
+        """Apply the login rate limit, and verify the token's user and password. Raises errors.Error."""
         self.server.log_ins.check_rate(token.user, self.address)
         self._identity = self._access.identity_of(token.user)
         try:
@@ -203,6 +204,7 @@ class Attachment(Connection[Job]):
         self.connection_lost(None)
 
     def _close(self) -> None:
+        """End the session as if its connection were lost, since it has no socket to close."""
         self.connection_lost(None)
 
     def ended(self) -> None:
@@ -214,6 +216,7 @@ class Attachment(Connection[Job]):
             self.server.loop.call_soon_threadsafe(self._notify_end)
 
     def _notify_end(self) -> None:
+        """Resolve `over` with the reason why the session ended, and fail all pending jobs with it."""
         if not self.over.done():
             self.over.set_result(self._why)
         for job in list(self._jobs):
@@ -263,6 +266,7 @@ class Attachment(Connection[Job]):
         self.server.loop.call_later(_CANCEL_AGAIN_S, self.interrupt, purpose)
 
     def _settle(self, job: Job, found: object, failure: Exception | None) -> None:
+        """Forget a job, and resolve its future with its result or exception unless that is already done."""
         self._jobs.discard(job)
         if job.outcome.done():
             return

@@ -95,18 +95,22 @@ class Batches:
         self._free([index for index in self._delivered if index <= last])
 
     def _free(self, indexes: list[int]) -> None:
+        """Drop these batches from the buffer, and wake the producer, which may now have room."""
         for index in indexes:
             self._delivered.discard(index)
             self._buffered_bytes -= _size(self._buffered.pop(index, []))
         self._notify()
 
     def _may_produce(self) -> bool:
+        """Return whether the prefetch window and the limit on unacknowledged bytes allow another batch."""
         return self.count < self._asked + _AHEAD and self._buffered_bytes < UNACKNOWLEDGED_BYTES_MAX
 
     def _notify(self) -> None:
+        """Wake the producer and all waiting fetches, so that they check the buffer again."""
         self._changed.set()
         self._changed.clear()
 
 
 def _size(chunks: list[Chunk]) -> int:
+    """Return the total bytes of a batch's encoded chunks."""
     return sum(len(chunk.data) for chunk in chunks)

@@ -95,6 +95,7 @@ class ClientCatalog:
             self._advertised[key] = now
 
     def _now(self, key: Key) -> AdvertisedTable | None:
+        """Return a table's current definition, cached by catalog version, or None if it does not exist."""
         self._session.catch_up()
         mark = self._session.database.catalog.version
         if key not in self._current or self._current[key][0] != mark:
@@ -102,11 +103,13 @@ class ClientCatalog:
         return self._current[key][1]
 
     def _schemas(self) -> dict[str, str]:
+        """Return the subquery that replaces `duckdb_schemas()`, with stable OIDs, under the key "schemas"."""
         names = self._ask(f"SELECT schema_name {SCHEMAS}")
         columns = "oid, current_database() AS database_name, schema_name, NULL::BIGINT AS parent_schema_oid"
         return {"schemas": _relation(columns, "oid, schema_name", names)}
 
     def _list_tables(self, sql: str) -> Result:
+        """Answer the client's catalog query of tables and views, and remember the definitions that it is sent."""
         self._session.catch_up()
         mark = self._session.database.catalog.version
         tables = read_tables(self._session, self._version)
@@ -137,6 +140,7 @@ class ClientCatalog:
         return self._session.execute(text, written=sql)
 
     def _ask(self, sql: str) -> list[tuple[str, ...]]:
+        """Run a query in the client's session and return all its rows."""
         return self._session.execute(sql, written=sql).fetchall()
 
 
@@ -162,4 +166,5 @@ def _relation(selected: str, names: str, rows: Sequence[Sequence[str]]) -> str:
 
 
 def _oid(schema: str) -> int:
+    """Return a schema's stable OID, a 48-bit hash of its lowercase name."""
     return int.from_bytes(hashlib.blake2b(schema.lower().encode(), digest_size=_OID_BYTES).digest())

@@ -154,16 +154,19 @@ class QuackConnection(asyncio.Protocol):
 
     @property
     def _is_evictable(self) -> bool:
+        """Return whether the socket is neither answering a request nor holding unsent output."""
         return not self._is_answering and not self._transport.get_write_buffer_size()
 
     @property
     def _may_be_handshake(self) -> bool:
+        """Return whether the unread bytes of an idle, unencrypted TCP socket begin like a TLS handshake."""
         is_first = self._http.their_state is h11.IDLE and not self._is_encrypted and bool(self._address)
         return is_first and self._unread[0][0] == _HANDSHAKE
 
     # HTTP.
 
     async def _serve(self) -> None:
+        """Start TLS if the client does, answer HTTP requests until one side stops, and close the socket."""
         try:
             await self._await_bytes()
             if self._may_be_handshake and not await self._encrypt():
@@ -182,6 +185,7 @@ class QuackConnection(asyncio.Protocol):
             self._transport.close()
 
     async def _encrypt(self) -> bool:
+        """Upgrade the socket to TLS. Return False if the server has no certificate or the handshake fails."""
         context = self._server.tls
         begun, self._unread, self._unread_bytes = b"".join(self._unread), [], 0
         self._is_encrypted = True
@@ -199,6 +203,7 @@ class QuackConnection(asyncio.Protocol):
                 await self._data_arrived.wait()
 
     async def _next_event(self) -> h11.Event:
+        """Return the HTTP parser's next event, reading from the socket as needed. Raises TimeoutError."""
         while (event := self._http.next_event()) is h11.NEED_DATA:
             await self._await_bytes()
             for data in self._unread:
@@ -248,6 +253,7 @@ class QuackConnection(asyncio.Protocol):
         return self._http.our_state is h11.DONE and self._http.their_state is h11.DONE
 
     def _respond(self, status: HTTPStatus, headers: list[tuple[str, str]], *body: wire.Bytes) -> None:
+        """Send a complete HTTP response with a Content-Length, without copying the pieces of its body."""
         size = sum(map(len, body))
         sized = [*headers, ("Content-Length", str(size))]
         head = self._http.send(h11.Response(status_code=status.value, reason=status.phrase, headers=sized))
@@ -258,6 +264,7 @@ class QuackConnection(asyncio.Protocol):
         self._write([head, *filter(len, body)])
 
     def _write(self, pieces: list[wire.Bytes]) -> None:
+        """Write the pieces to the socket and count their bytes, unless the socket is closing."""
         if not self._transport.is_closing():
             self._transport.writelines(pieces)
             self.listening.sent_bytes += sum(map(len, pieces))
@@ -294,6 +301,7 @@ class QuackConnection(asyncio.Protocol):
             return wire.pieces_of(error_response(error), version)
 
     async def _read_whole(self, body: bytearray, most: int) -> None:
+        """Read the rest of the request into `body`. Raises OperationalError (54000) beyond `most` bytes."""
         if not await self._read(body, most):
             raise OperationalError(f"message exceeds the limit of {most} bytes", sqlstate="54000")
 

@@ -50,6 +50,7 @@ def error_response(error: Exception) -> ErrorResponse:
 
 
 def _retry_note(error: Error) -> str:
+    """Return a suffix saying that a statement may have taken effect or can be retried, or else ""."""
     if not error.outcome_known:
         return " (it may have taken effect)"
     return " (it may succeed if retried)" if error.retryable else ""

@@ -71,9 +71,11 @@ class RequestHandler:
 
     @cached_property
     def _runner(self) -> Runner:
+        """Return the session's statement runner, creating it on first use."""
         return Runner(self.attachment.session, self.version, self._before_statement)
 
     def _before_statement(self, waits_while_paused: bool) -> None:
+        """Wait out any server pause that applies to a statement, check for cancellation, and count it."""
         attachment = self.attachment
         if waits_while_paused and not attachment.in_transaction:
             attachment.wait_while_paused()
@@ -95,6 +97,7 @@ class RequestHandler:
             self.attachment.count_request(-1)
 
     async def _answer(self, request: wire.Request) -> wire.Response:
+        """Execute a decoded request according to its type, and return the response."""
         match request:
             case wire.PrepareRequest():
                 return await self._prepare(request)
@@ -120,6 +123,7 @@ class RequestHandler:
     # Statements.
 
     async def _prepare(self, request: wire.PrepareRequest) -> wire.PrepareResponse:
+        """Handle PREPARE: start the statement, return its columns and first rows, and prefetch the rest."""
         calls = find_calls(request.sql) if self.version > 1 else []
         is_fetched = self.version == 1 or request.query_uuid != 0
         if calls and not is_fetched:
@@ -167,6 +171,10 @@ class RequestHandler:
     async def _begin(
         self, query: Query, request: wire.PrepareRequest, inline: int | None
     ) -> tuple[Rows, list[Chunk]]:
+        """Run a statement in the worker, and return its result with about `inline` rows, or all if None.
+
+        If the request's socket closes meanwhile, the statement is canceled, unless it is a COMMIT.
+        """
         def begin() -> tuple[Rows, list[Chunk]]:
             rows = self._runner.run(request.sql, is_clients_own=not request.query_uuid)
             try:
@@ -201,9 +209,11 @@ class RequestHandler:
             )
 
     def _next_batch(self, query: Query, rows: Rows) -> asyncio.Future[tuple[list[Chunk], bool]]:
+        """Have the worker read the next batch. Return a future of its chunks and whether it is the last."""
         return self.attachment.call(lambda: (rows.batch(), rows.is_over), query)
 
     async def _fetch(self, request: wire.FetchRequest) -> wire.FetchResponse:
+        """Handle FETCH: release acknowledged batches, and return the requested one or, at the end, their count."""
         query = self._queries.get(request.query_uuid)
         if query is None:
             raise result_closed()
@@ -224,6 +234,7 @@ class RequestHandler:
     async def _begin_upload(
         self, query: Query, sql: str, calls: Sequence[Call]
     ) -> tuple[list[LogicalType], list[str]]:
+        """Open a statement's upload streams, schedule it to run after them, and return its result columns."""
         directory = self.attachment.served.gateway.scratch.path
         rows = {call.stream_id: call.row for call in calls}
         query.streams = {stream_id: Stream(row, directory) for stream_id, row in rows.items()}
@@ -238,6 +249,7 @@ class RequestHandler:
     async def _run_after_upload(
         self, query: Query, sql: str, calls: Sequence[Call], types: list[LogicalType]
     ) -> None:
+        """Wait until all uploaded rows have arrived, then run the statement and produce its result batches."""
         def run() -> tuple[Rows, list[Chunk]]:
             try:
                 rows = query.rows = self._runner.run_with_streams(sql, calls, query.streams)
@@ -257,6 +269,7 @@ class RequestHandler:
         await query.batches.fill(lambda: self._next_batch(query, rows))
 
     async def _take_rows(self, request: wire.SendDataRequest) -> None:
+        """Handle SEND_DATA: store a batch in its stream, and let the statement run once all streams have ended."""
         query = next(
             (one for one in reversed(self._queries.values()) if request.stream_id in one.streams), None
         )
@@ -312,6 +325,7 @@ class RequestHandler:
             self.attachment.call(close).add_done_callback(asyncio.Future.exception)
 
     def _close_all(self, why: Error) -> None:
+        """Fail all of the session's statements with `why`, and discard their uploaded rows."""
         for query in self._queries.values():
             self._close(query, why)
             for stream in query.streams.values():

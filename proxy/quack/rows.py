@@ -80,6 +80,7 @@ class Rows:
         return found
 
     def _take(self, most_bytes: int, most_rows: float = float("inf")) -> list[Chunk]:
+        """Consume and return chunks until they reach `most_bytes` or `most_rows`, or the result ends."""
         found: list[Chunk] = []
         size = rows = 0
         while size < most_bytes and rows < most_rows and self._has_more():
@@ -89,6 +90,7 @@ class Rows:
         return found
 
     def _has_more(self) -> bool:
+        """Return whether chunks remain, reading ahead from the result if none is buffered."""
         if not self._ahead and not self._has_ended:
             self._ahead.extend(self._read(_READ_ROWS))
             self._has_ended = not self._ahead

@@ -108,6 +108,7 @@ class Runner:
     def _insert_values(
         self, table: AdvertisedTable, given: list[AdvertisedColumn], values: list[list[Any]]
     ) -> None:
+        """Insert the `given` columns of a few uploaded rows with one parameterized INSERT … VALUES."""
         kept = [found for column, found in zip(table.columns, values, strict=True) if column in given]
         places = ", ".join([f"({', '.join('?' * len(given))})"] * len(kept[0]))
         sql = f"INSERT INTO {table.full_name} ({_names(given)}) VALUES {places}"
@@ -178,6 +179,7 @@ class Runner:
             self._has_deferred_begin = False
 
     def _run_one(self, sql: str, *, is_clients_own: bool) -> Rows:
+        """Run one statement as a client's table scan, as its generated DDL or as user SQL, and return the rows."""
         scan = parse_scan(sql)
         table = None if scan is None else self._catalog.find(scan.table)
         if scan is not None and table is not None:
@@ -210,6 +212,7 @@ class Runner:
         return result
 
     def _execute(self, sql: str) -> Result:
+        """Run one client statement or catalog query. Raises OperationalError (25P02) if a COMMIT rolls back."""
         kind = StatementKind.INSERT if begins_as_write(sql) else classify(sql).kind
         self._enter(kind)
         result = self._catalog.answer(sql) or self._session.execute(sql, arrow=wire.wants_arrow)
@@ -221,6 +224,7 @@ class Runner:
         return result
 
     def _scan(self, table: AdvertisedTable, scan: Scan) -> Rows:
+        """Run a client's scan of columns by position, or its row count. Fail if its cached columns are stale."""
         self._enter(StatementKind.QUERY)
         if not scan.positions:
             ((count,),) = self._session.execute(f"SELECT count(*) FROM {table.full_name}").fetchall()
@@ -294,6 +298,7 @@ def _insert_sql(
 
 
 def _names(columns: Sequence[AdvertisedColumn]) -> str:
+    """Return the columns' quoted names, separated by commas."""
     return ", ".join(quote_identifier(column.name) for column in columns)
 
 
@@ -305,6 +310,7 @@ def _select_uploaded(types: Sequence[LogicalType], names: Sequence[str] = ()) ->
 
 
 def _without_rows(row: LogicalType) -> str:
+    """Return an empty subquery with a stream's column names and types, for describing its statement."""
     values = ", ".join(f"CAST(NULL AS {kind.sql}) AS {quote_identifier(name)}" for name, kind in row.members)
     return f"(SELECT {values} WHERE false)"
 

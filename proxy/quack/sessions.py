@@ -68,6 +68,7 @@ class Sessions:
         return wire.encode(answer, version, connection_id)
 
     def _forget(self, connection_id: str, why: Error) -> None:
+        """Unregister an ended session, and remember why it ended for the client's next request."""
         self._ended[connection_id] = self._open.pop(connection_id).version, why
 
 

@@ -99,6 +99,7 @@ def _without_parentheses(sql: str) -> str:
 
 
 def _translate_call(words: Words) -> str:
+    """Return the statement inside `CALL duckraft('…')`. Raises ProgrammingError."""
     words.usage = "It takes one statement as a string: CALL duckraft('SHOW SHARDS')."
     text = None if words.next is None else words.next.string
     if text is None:
@@ -110,6 +111,7 @@ def _translate_call(words: Words) -> str:
 
 
 def _translate_create(sql: str, words: Words) -> str:
+    """Rewrite the PARTITIONED BY and WITH options of a CREATE TABLE as duckraft's sharding clauses."""
     words.take("IF", "NOT", "EXISTS")
     if not _step_over_name(words):
         return sql
@@ -122,6 +124,7 @@ def _translate_create(sql: str, words: Words) -> str:
 
 
 def _translate_alter(sql: str, words: Words) -> str:
+    """Rewrite ALTER TABLE's SET (options) or SET PARTITIONED BY as duckraft's sharding clauses."""
     words.take("IF", "EXISTS")
     if not _step_over_name(words):
         return sql
@@ -132,6 +135,7 @@ def _translate_alter(sql: str, words: Words) -> str:
 
 
 def _step_over_name(words: Words) -> bool:
+    """Consume a possibly qualified name, and return whether there was one."""
     found = name_at(words.lexemes, words.index)
     if found is not None:
         words.index = found[1]
@@ -151,6 +155,7 @@ def _parenthesis(sql: str, words: Words) -> str:
 
 
 def _partitioning(sql: str, words: Words) -> list[str]:
+    """Consume `PARTITIONED BY (…)` and return its SHARD BY HASH clause, or an empty list if it is absent."""
     return [f"SHARD BY HASH {_parenthesis(sql, words)}"] if words.take("PARTITIONED", "BY") else []
 
 
@@ -172,6 +177,7 @@ def _options(words: Words) -> list[str]:
 
 
 def _option(words: Words) -> str:
+    """Consume one `name = value` table option and return its clause, which is "" for `reference = false`."""
     position = words.position
     is_string = words.next is not None and words.next.kind is Kind.STRING
     name = (words.string() if is_string else words.name()).lower()

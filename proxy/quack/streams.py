@@ -130,6 +130,7 @@ class Stream:
             self._file.close()
 
     def _batches(self) -> Iterator[pa.RecordBatch]:
+        """Read the stored batches back in numeric order, and yield each chunk as an Arrow batch."""
         for _, (start, size, count) in sorted(self._places.items()):
             with self._lock:
                 try:
@@ -146,8 +147,10 @@ def nulls_in(chunk: ReadChunk) -> list[int]:
 
 
 def _added(counts: Sequence[int], more: Sequence[int]) -> list[int]:
+    """Return the element-wise sum of two lists of counts."""
     return [was + now for was, now in zip(counts, more, strict=True)]
 
 
 def _violation(message: str) -> OperationalError:
+    """Return a protocol violation error (08P01) with this message."""
     return OperationalError(message, sqlstate="08P01")

@@ -39,7 +39,7 @@ _AS_TEXT = "VARCHAR"
 
 @dataclass(frozen=True, slots=True)
 class AdvertisedColumn:
-    """A `AdvertisedColumn` is a column as it is advertised to a client.
+    """An `AdvertisedColumn` is a column as it is advertised to a client.
 
     `is_cast` means that the client lacks the real type. `default` is the SQL of a default that the client can be given.
     `is_filled_here` means that the column is generated or has a default unknown to the client.
@@ -63,7 +63,7 @@ class AdvertisedColumn:
 
 @dataclass(frozen=True, slots=True)
 class AdvertisedTable:
-    """A `AdvertisedTable` is a table as it is advertised to a client."""
+    """An `AdvertisedTable` is a table as it is advertised to a client."""
 
     schema: str
     name: str
@@ -94,6 +94,7 @@ class AdvertisedTable:
         return f"CREATE TABLE {self.full_name}({', '.join(parts)});"
 
     def _definition(self, column: AdvertisedColumn) -> str:
+        """Return a column's definition for CREATE TABLE: type, collation, default, and PRIMARY KEY or NOT NULL."""
         text = f"{quote_identifier(column.name)} {column.type.sql}"
         if column.collation:
             text += f" COLLATE {column.collation}"
@@ -115,6 +116,10 @@ class AdvertisedTable:
         ]
 
     def _is_left_out(self, column: AdvertisedColumn, rows: int, nulls: int) -> bool:
+        """Return whether the client omitted a server-filled column, which it shows by sending only NULLs.
+
+        Raises errors.Error for values in a generated column, or if a NULL could mean either NULL or DEFAULT.
+        """
         where = f'column "{column.name}" of {self.full_name}'
         if column.is_generated and nulls < rows:
             raise ProgrammingError(
@@ -161,6 +166,7 @@ def read_tables(session: Session, version: int, only: Key | None = None) -> dict
 def _column(
     version: int, name: str, stored: str, is_nullable: bool, default: str | None, is_generated: bool
 ) -> AdvertisedColumn:
+    """Describe a stored column for a client, with a type that its version knows and only a literal default."""
     try:
         own = wire.logical_type(stored)
         kind = wire.known_to(own, version, is_stored=True)

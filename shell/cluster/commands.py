@@ -172,6 +172,7 @@ def _status(folder: Path) -> None:
 
 
 def _state_of(node: LocalNode) -> str:
+    """Return a node's status: removed, degraded if a group's process is down, or else its process state."""
     if node.was_removed:
         return "removed"
     return "degraded" if node.state is ProcessState.RUNNING and node.groups_down else node.state.value
@@ -302,6 +303,7 @@ def _send(node: LocalNode, number: signal.Signals) -> bool:
 
 
 def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:
+    """Send a signal to a node's processes. Raises OperationalError (55000) if the node is not running."""
     if not _send(node, number):
         raise OperationalError(
             f"node {node.name} is not running",
@@ -311,6 +313,7 @@ def _send_or_refuse(node: LocalNode, number: signal.Signals) -> None:
 
 
 def _wait_for_end(nodes: Sequence[LocalNode], timeout_s: float) -> None:
+    """Wait for the nodes' processes to exit. Raises OperationalError (57014) after `timeout_s` in total."""
     deadline = time.monotonic() + timeout_s
     for node in nodes:
         if node.process is not None and not node.process.wait(max(0.0, deadline - time.monotonic())):
@@ -332,10 +335,12 @@ def _roles(nodes: Iterable[LocalNode]) -> dict[str, str]:
 
 
 def _psql(settings: dict[str, Any]) -> str:
+    """Return the psql command that connects to a node, or "" if it has no PostgreSQL address."""
     host, _, port = next(iter(settings.get("postgres", ())), "").rpartition(":")
     return f"psql -h {host} -p {port} -d duckraft" if port else ""
 
 
 def _duckraft(settings: dict[str, Any]) -> str:
+    """Return the duckraft command that connects to a node, or "" if it has no line protocol address."""
     address = next(iter(settings.get("lines", ())), "")
     return f"duckraft duckraft://{address}" if address else ""

@@ -44,6 +44,7 @@ def read_file(path: Path) -> dict[str, Any]:
 
 
 def _read_value(path: Path, key: str, value: Any) -> Any:
+    """Validate and convert one TOML setting, resolving a path against the file. Raises ProgrammingError."""
     setting = SETTINGS.get(key)
     if setting is None:
         close = get_close_matches(key.replace("-", "_"), SETTINGS, n=1)
@@ -153,6 +154,7 @@ def _tls(values: Mapping[str, Any]) -> NodeTls | None:
 
 
 def _missing(setting: Setting, file: Path | None) -> ProgrammingError:
+    """Return the error (22023) for a required setting that was not given."""
     return ProgrammingError(
         f"{setting.option} is required",
         sqlstate="22023",
@@ -161,4 +163,5 @@ def _missing(setting: Setting, file: Path | None) -> ProgrammingError:
 
 
 def _config_error(path: Path, why: str, hint: str | None = None) -> ProgrammingError:
+    """Return the error (F0000) for an invalid configuration file, prefixed with its path."""
     return ProgrammingError(f"{path}: {why}", sqlstate="F0000", hint=hint)

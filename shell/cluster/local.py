@@ -81,6 +81,7 @@ class LocalNode:
 
     @property
     def _process_path(self) -> Path:
+        """Return the path of the file that records the node's process ID and start time."""
         return self.folder / f"{self.name}.pid"
 
     @property
@@ -291,6 +292,7 @@ def _check_source(source: Path, nodes: Sequence[LocalNode]) -> None:
 def _make_node(
     folder: Path, name: str, members: Sequence[str], http: str | None, allow_files: bool, source: Path | None
 ) -> LocalNode:
+    """Choose free ports for a new node, write its configuration file, and return the node unstarted."""
     node = LocalNode(name, folder)
     # The ports of stopped nodes, and the dashboard ports of future nodes, only appear to be free.
     taken = {port for node in _nodes(folder) for port in node.ports}
@@ -321,6 +323,7 @@ def _make_node(
 
 
 def _is_empty(folder: Path) -> bool:
+    """Return whether a directory has no entries. Raises errors.Error if it cannot be read."""
     try:
         return not any(folder.iterdir())
     except OSError as error:
@@ -345,6 +348,7 @@ def _locked(folder: Path) -> Iterator[None]:
 
 
 def _not_serving(node: LocalNode, what: str) -> OperationalError:
+    """Return the error (57P03) for a node that did not become ready, with the last lines of its log."""
     return OperationalError(
         f"node {node.name} {what}",
         sqlstate="57P03",

@@ -71,6 +71,7 @@ def log_to_standard_error(lines: logging.Formatter) -> None:
 
 
 def _log_end_of_thread(about: threading.ExceptHookArgs) -> None:
+    """Log a thread's uncaught exception with its traceback, unless it is SystemExit."""
     if about.exc_value is None or isinstance(about.exc_value, SystemExit):
         return
     name = "" if about.thread is None else about.thread.name
@@ -78,6 +79,7 @@ def _log_end_of_thread(about: threading.ExceptHookArgs) -> None:
 
 
 def _written(value: str) -> str:
+    """Return a log value as it is if it is one plain word, or else quoted as a JSON string."""
     is_printable = value.isprintable()
     if is_printable and _PLAIN.fullmatch(value):
         return value

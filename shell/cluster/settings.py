@@ -28,6 +28,7 @@ Value = str | int | float | bool | Path | tuple[str, ...]
 
 
 class _NodeName(_TextType):
+    """This option type accepts a node name of up to 63 letters, digits, dots, hyphens and underscores."""
     name = "name"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
@@ -47,10 +48,12 @@ class _Address(_TextType):
         self._takes_several = takes_several
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """Validate an address, or each of a comma-separated list, and return the text in canonical form."""
         several = value.split(",") if self._takes_several else [value]
         return ",".join(self._convert_one(one.strip(), param, ctx) for one in several)
 
     def _convert_one(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """Return one address in canonical form, or fail with click's usage error if it is invalid."""
         from duckraft.engine.errors import ProgrammingError
         from duckraft.proxy.address import Address
 
@@ -69,6 +72,7 @@ class _EndPoints(_TextType):
     name = "URL"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
+        """Validate comma-separated etcd URLs and return them trimmed, or fail with click's usage error."""
         from duckraft.engine.consensus.coordination.etcd_gateway import check_url
         from duckraft.engine.errors import ProgrammingError
 
@@ -310,6 +314,7 @@ def options() -> list[click.Option]:
 
 
 def _option(setting: Setting) -> click.Option:
+    """Build a setting's click option, with its help and environment variable. A switch also gets `--no-…`."""
     note = setting.shown_default if setting.is_needed else f"default: {setting.shown_default}"
     text = f"{setting.help}  [{note}]".replace("`", "")
     if setting.kind is SWITCH:
@@ -330,6 +335,7 @@ def _option(setting: Setting) -> click.Option:
 
 
 def _in_words(value: Value | None) -> str:
+    """Format a default value for the help, with lowercase booleans and no trailing `.0`."""
     return (
         str(value).lower()
         if isinstance(value, bool)

@@ -42,6 +42,7 @@ def restart_cluster(nodes: Sequence[LocalNode], timeout_s: float) -> list[str]:
 
 
 def _cluster_client(nodes: Sequence[LocalNode]) -> Guest:
+    """Return a client of the local cluster's metadata group, which authenticates with the cluster secret."""
     members = [node_options({}, node.configuration_path).member for node in nodes]
     first = members[0]
     cluster = cluster_of(first.data, first.name)
@@ -61,6 +62,10 @@ def _ask(guest: Guest, sql: str, deadline: float) -> list[Row]:
 
 
 def _form(guest: Guest, nodes: Sequence[LocalNode], replicas: int, timeout_s: float) -> list[str]:
+    """Set the replica count, wait until the groups are fully up, and return each as `name (nodes)`.
+
+    Raises OperationalError (57P03) after `timeout_s`.
+    """
     deadline = time.monotonic() + timeout_s
     _ask(guest, f"SET CLUSTER replicas = {replicas}", deadline)
     for _ in attempts(deadline - time.monotonic(), _POLL_S):

@@ -60,6 +60,10 @@ def split_arguments(
 
 
 def _unquoted(piece: re.Match[str], reading: Reading, output_of: Callable[[str], str]) -> str:
+    """Return a piece of an argument without its quotes, or the output of its backquoted program.
+
+    `Reading.NAMES` keeps double quotes. Raises UnfinishedQuoteError.
+    """
     if piece["single"] is not None:
         return piece["single"].replace("''", "'")
     if piece["double"] is not None:

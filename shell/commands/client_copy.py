@@ -89,10 +89,12 @@ def _target(line: str, lexemes: list[Lexeme]) -> tuple[str, int]:
 
 
 def _unquoted(string: Lexeme) -> str:
+    """Return the value of a single-quoted SQL string literal."""
     return string.text[1:-1].replace("''", "'")
 
 
 def _copy(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\copy`: as COPY in an embedded database, or by moving rows between a local file and the server."""
     copy = parse_copy(words[0])
     if copy.target == _INPUT and shell.source.name == "<stdin>":
         raise CommandError("\\copy: cannot read rows from standard input while the script is read from it")
@@ -194,6 +196,7 @@ def _insert_texts(
 def _insert_values(
     session: Session | RemoteSession, head: str, columns: Sequence[Column], file: LocalFile
 ) -> int:
+    """Insert a file's rows in batches, with one parameter per value, and return their count."""
     from duckraft.engine.dbapi.executemany import run_many
 
     insert = f"{head}VALUES ({', '.join('?' * len(columns))})"
@@ -201,6 +204,7 @@ def _insert_values(
 
 
 def _import(shell: Interpreter, words: list[str]) -> None:
+    """Run `.import`: load a local file into a table, first creating a missing table from the file's columns."""
     from duckraft.engine.storage.text_files.header import lines_above_header
     from duckraft.engine.storage.text_files.sample import take_sample
 

@@ -29,6 +29,7 @@ def is_ignored(shell: Interpreter, command: str) -> bool:
 
 
 def _if(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\if`: open a block that runs if its condition is true and the enclosing block is not skipped."""
     source = shell.source
     if source.skips:
         source.branches.append(Branch(runs=False, settled=True))
@@ -39,6 +40,7 @@ def _if(shell: Interpreter, words: list[str]) -> None:
 
 
 def _elif(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\elif`: start a branch that runs if its condition is true and no earlier branch has run."""
     branch = _open_branch(shell, "\\elif")
     branch.runs = False
     if not branch.settled:
@@ -46,12 +48,14 @@ def _elif(shell: Interpreter, words: list[str]) -> None:
 
 
 def _else(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\else`: start the last branch, which runs if no earlier branch has run."""
     branch = _open_branch(shell, "\\else")
     branch.runs = not branch.settled
     branch.settled = branch.in_else = True
 
 
 def _endif(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\endif`: close the innermost conditional block. Raises CommandError if none is open."""
     if not shell.source.branches:
         raise CommandError("\\endif without \\if")
     shell.source.branches.pop()

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 
 def _show_connection(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\conninfo`: print the database's location, any transaction state and the session's restrictions."""
     state = shell.session.transaction_state
     facts = [
         f"Connected to {_place(shell)}.",
@@ -29,6 +30,7 @@ def _show_connection(shell: Interpreter, _: list[str]) -> None:
 
 
 def _place(shell: Interpreter) -> str:
+    """Describe where the shell is connected: a server URL, a local directory or an in-memory database."""
     if isinstance(shell.place, str):
         return shell.place
     where = "an in-memory database" if shell.place is None else f"the database in {shell.place}"
@@ -36,6 +38,7 @@ def _place(shell: Interpreter) -> str:
 
 
 def _connect(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\c`: switch to another database, or to a new session. Raises CommandError in a transaction."""
     if shell.session.transaction_state != "none":
         raise CommandError("\\c would roll back the open transaction: COMMIT or ROLLBACK first")
     place = parse_location(words[0]) if words else shell.place

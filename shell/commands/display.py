@@ -32,11 +32,13 @@ def switched(words: Sequence[str], before: bool) -> bool:
 
 
 def _set_timing(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\timing`: set or toggle the display of each statement's duration, and print the new state."""
     shell.settings.timing = switched(words, shell.settings.timing)
     shell.output.notice(f"Timing is {'on' if shell.settings.timing else 'off'}.")
 
 
 def _set_expanded(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\x`: set one-value-per-line output to on, off or auto, or toggle it, and print the new state."""
     if [word.lower() for word in words] == ["auto"]:
         shell.settings.expanded = None
     else:
@@ -45,11 +47,13 @@ def _set_expanded(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_header(shell: Interpreter, words: list[str]) -> None:
+    """Set or toggle the printing of column names, and print the new state."""
     shell.settings.header = switched(words, shell.settings.header)
     shell.output.notice(f"Headers are {'on' if shell.settings.header else 'off'}.")
 
 
 def _set_format(shell: Interpreter, words: list[str]) -> None:
+    """Set the output format, with an optional table name for `insert`, and print the format in effect."""
     if words:
         name = ALIASES.get(words[0].lower(), words[0].lower())
         if name not in _FORMATS:
@@ -60,12 +64,14 @@ def _set_format(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_null(shell: Interpreter, words: list[str]) -> None:
+    """Set the text that is printed for NULL. Without an argument, restore the format's default."""
     shell.settings.null = words[0] if words else None
     shown = "the format's default" if shell.settings.null is None else f"'{shell.settings.null}'"
     shell.output.notice(f"NULL is shown as {shown}.")
 
 
 def _set_separator(shell: Interpreter, words: list[str]) -> None:
+    """Set the CSV field separator. Raises CommandError unless it is one character that no number contains."""
     separator = "\t" if words == ["\\t"] else "".join(words)
     if len(separator) != 1 or separator.isalnum() or separator in '"+-.\r\n':
         raise CommandError(
@@ -76,12 +82,14 @@ def _set_separator(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_formulas(shell: Interpreter, words: list[str]) -> None:
+    """Set or toggle whether CSV values that look like spreadsheet formulas are written unescaped."""
     shell.settings.formulas = switched(words, shell.settings.formulas)
     kept = "are left unchanged" if shell.settings.formulas else "are prefixed with '"
     shell.output.notice(f"CSV values that look like spreadsheet formulas {kept}.")
 
 
 def _set_pager(shell: Interpreter, words: list[str]) -> None:
+    """Set the pager mode to on, off or always if one is given, and print the mode in effect."""
     if words:
         if words[0] not in _PAGER:
             raise CommandError(f"invalid value {words[0]}: expected one of {', '.join(_PAGER)}")
@@ -90,6 +98,7 @@ def _set_pager(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_max_rows(shell: Interpreter, words: list[str]) -> None:
+    """Set how many rows a table shows in a terminal: 0 for all, or without an argument as many as fit."""
     if words and not words[0].isdecimal():
         raise CommandError(f"invalid row count: {words[0]}")
     shell.settings.max_rows = int(words[0]) if words else None
@@ -99,6 +108,7 @@ def _set_max_rows(shell: Interpreter, words: list[str]) -> None:
 
 
 def _set_theme(shell: Interpreter, words: list[str]) -> None:
+    """Set the color theme if one is given, and print the theme in effect."""
     if words:
         if words[0] not in THEMES:
             raise CommandError(f"invalid value {words[0]}: expected one of {', '.join(THEMES)}")
@@ -133,6 +143,7 @@ def _shown(name: str, value: bool | str | int | None) -> str:
 
 
 def _set_option(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\pset`: set one output option or, without arguments, list all options with their values."""
     if not words:
         width = max(map(len, _OPTIONS))
         lines = (f"{name:{width}}  {_shown(name, getattr(shell.settings, name))}" for name in _OPTIONS)
@@ -147,6 +158,7 @@ def _set_option(shell: Interpreter, words: list[str]) -> None:
 
 
 def _complete_option(_: Interpreter, words: Sequence[str]) -> Completions:
+    r"""Return the tab completions for `\pset`: option names, or the values of the chosen option."""
     if not words:
         return _OPTIONS
     if list(words) == ["format", "insert"]:

@@ -32,6 +32,7 @@ _DISTRIBUTED = re.compile(r" ON GROUPS \([^()]*\);$")
 
 
 def _print_schema(shell: Interpreter, words: list[str]) -> None:
+    """Run `.schema`: print the DDL of the objects that match a pattern, or of all objects."""
     with shell.output.as_one_result():
         _, later = _print_definitions(shell, words)
         for sql in later:
@@ -60,6 +61,7 @@ def _print_definitions(shell: Interpreter, words: list[str]) -> tuple[list[tuple
 
 
 def _dump(shell: Interpreter, words: list[str]) -> None:
+    """Run `.dump`: print the DDL, the rows as INSERTs, and then keys and triggers, in one transaction."""
     with shell.output.as_one_result(), _in_snapshot(shell), _as_inserts(shell):
         tables, later = _print_definitions(shell, words)
         for schema, name in tables:

@@ -88,6 +88,10 @@ def plan_column_dump(query: Query, table: str, column: str, kind: str) -> Dumped
 
 
 def _variant(query: Query, table: str, name: str) -> DumpedColumn:
+    """Plan the dump of a VARIANT column as each value's type name and text, with the SQL that restores it.
+
+    Raises NotSupportedError if a value is an object or an array.
+    """
     found = query(f"SELECT DISTINCT variant_typeof({name}) FROM {table} WHERE {name} IS NOT NULL ORDER BY 1")
     held = [str(one) for (one,) in found]
     if any(one.startswith(("OBJECT", "ARRAY")) for one in held):
@@ -107,6 +111,7 @@ def _variant(query: Query, table: str, name: str) -> DumpedColumn:
 
 
 def _no_text(table: str, name: str) -> NotSupportedError:
+    """Return the error for a VARIANT column that cannot be dumped exactly as text."""
     return NotSupportedError(
         f"cannot dump column {name} of {table}: lists and structs inside a VARIANT have no exact text form",
         hint="Use EXPORT DATABASE instead.",

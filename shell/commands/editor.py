@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 
 
 def _edit(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\e`: open the query buffer or a file in an editor, and prefill the next prompt with the result."""
     if not shell.output.interactive:
         raise CommandError("\\e is available only in an interactive shell")
     if shell.settings.safe:
@@ -43,6 +44,7 @@ def _edited(path: Path) -> str:
 
 
 def _set_vi(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\vi`: switch the prompt between vi and emacs key bindings, and print the new mode."""
     shell.settings.vi = switched(words, bool(shell.settings.vi))
     shell.output.notice(f"Editing mode is {('vi' if shell.settings.vi else 'emacs')}.")
 

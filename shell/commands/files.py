@@ -14,14 +14,17 @@ if TYPE_CHECKING:
 
 
 def _read(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\i`: execute a script whose path is relative to the working directory."""
     _run(shell, Path(words[0]).expanduser())
 
 
 def _read_relative(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\ir`: execute a script whose path is relative to the current script's directory."""
     _run(shell, (shell.source.folder or Path()) / Path(words[0]).expanduser())
 
 
 def _run(shell: Interpreter, path: Path) -> None:
+    r"""Execute an included script. In it, `\q` without an exit code ends only that script."""
     try:
         shell.run_file(path)
     except Quit as quit_:
@@ -30,20 +33,24 @@ def _run(shell: Interpreter, path: Path) -> None:
 
 
 def _change_directory(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\cd`: change the working directory, by default to home, keeping the database's path valid."""
     if isinstance(shell.place, Path):
         shell.place = shell.place.absolute()
     os.chdir(Path(words[0] if words else "~").expanduser())
 
 
 def _write(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\o`: send all further results to a file or program, or back to standard output."""
     shell.output.redirect(None if not words or words[0] in ("-", "stdout") else words[0])
 
 
 def _write_next(shell: Interpreter, words: list[str]) -> None:
+    """Run `.once`: send only the next result to a file or program."""
     shell.output.redirect_next(words[0])
 
 
 def _run_query_buffer(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\g`: execute the query buffer, and send its rows to a file or program if one is given."""
     if words and shell.settings.safe:
         raise CommandError("\\g with a file is not allowed with --safe")
     sql = shell.take_query_buffer()
@@ -56,6 +63,7 @@ def _run_query_buffer(shell: Interpreter, words: list[str]) -> None:
 
 
 def _run_query_buffer_expanded(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\gx`: execute the query buffer with one value per line, for this result only."""
     before = shell.settings.expanded
     shell.settings.expanded = True
     try:

@@ -15,12 +15,14 @@ if TYPE_CHECKING:
 
 
 def _quit(_: Interpreter, words: list[str]) -> None:
+    r"""Run `\q`: raise Quit with the optional exit code. Raises CommandError unless that is 0 to 255."""
     if words and not (re.fullmatch(r"[0-9]{1,3}", words[0]) and int(words[0]) < 256):
         raise CommandError(f"exit code must be a number from 0 to 255, not {words[0]}")
     raise Quit(int(words[0]) if words else None)
 
 
 def _history(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\s`: print the input history, oldest first, or write it to a file."""
     from ..prompt.history import SharedHistory, history_path
 
     entries = reversed(list(SharedHistory(history_path()).load_history_strings()))
@@ -32,6 +34,7 @@ def _history(shell: Interpreter, words: list[str]) -> None:
 
 
 def _last_error(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\errverbose`: print the last error with its class, its statement and whether a retry may help."""
     failure = shell.last_error
     if failure is None:
         shell.output.text("There is no previous error.")

@@ -54,6 +54,7 @@ def statements() -> dict[str, StatementHelp]:
 
 
 def _show_statement_help(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\h`: print the help of the SQL statements that match the words, or list all topics."""
     known = statements()
     if not words:
         names = "\n".join(f"{_GAP}{name}" for name in known)
@@ -70,6 +71,7 @@ def _show_statement_help(shell: Interpreter, words: list[str]) -> None:
 
 
 def _format_statement_help(statement: StatementHelp) -> str:
+    """Format a statement's help as its summary, its indented grammar and an example."""
     grammar = "\n".join(f"{_GAP}{_GAP}{line}" for line in statement.grammar.splitlines())
     return f"{statement.name}: {statement.help}\n{grammar}\n{_GAP}Example: {statement.example};"
 

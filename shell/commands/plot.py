@@ -18,6 +18,7 @@ _READING = (StatementKind.QUERY, StatementKind.SHOW_CATALOG, StatementKind.ADMIN
 
 
 def _plot(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\plot`: execute the query buffer and draw its result as a text chart. Writes are rejected."""
     from ..chart import chart_of, draw
 
     sql = shell.take_query_buffer()

@@ -27,6 +27,7 @@ def output_of(shell: Interpreter, program: str) -> str:
 
 
 def _run(_: Interpreter, words: list[str]) -> None:
+    r"""Run `\!`: execute a system command, or an interactive shell. Raises CommandError if it fails."""
     program = words[0] if words else os.environ.get("SHELL", "sh")
     code = subprocess.run(program, shell=True, check=False).returncode
     if code:

@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 
 def _help(shell: Interpreter, words: list[str]) -> None:
-    r"""Run `\?`, which is defined here because it lists this registry."""
+    r"""Run `\?`: list all commands, or explain one. It is defined here because it reads this registry."""
     text = help.about(command_named(words[0])) if words else help.overview(COMMANDS, shell.output.columns)
     shell.output.text(text)
 

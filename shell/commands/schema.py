@@ -107,6 +107,7 @@ def _listing(listing: Listing) -> Callable[[Interpreter, list[str]], None]:
 
 
 def _describe(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\d`: print the columns, keys and placement of the matching relations, or list all relations."""
     if not words:
         shell.execute(_EVERYTHING.sql())
         return
@@ -127,6 +128,7 @@ def _describe(shell: Interpreter, words: list[str]) -> None:
 
 
 def _quoted(schema: str, name: str) -> str:
+    """Return `"schema"."name"`, with both parts quoted as SQL identifiers."""
     return ".".join('"' + part.replace('"', '""') + '"' for part in (schema, name))
 
 
@@ -164,6 +166,7 @@ def _numbers(shards: Sequence[int]) -> str:
 
 
 def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
+    """Return the `run` function of a command that always executes `sql` and prints its result."""
     def run(shell: Interpreter, _: list[str]) -> None:
         shell.execute(sql)
 

@@ -19,6 +19,7 @@ r"""`\gexec` rejects a result with more rows than this as a likely mistake."""
 
 
 def _watch(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\watch`: execute the query buffer at an interval, until a count is reached, an error or Ctrl-C."""
     seconds = number(words[0], "\\watch") if words else _EVERY_S
     times = int(number(words[1], "\\watch")) if len(words) > 1 else None
     sql = shell.take_query_buffer()
@@ -49,17 +50,20 @@ def number(word: str, command: str) -> float:
 
 
 def _print(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\p`: print the query buffer with its variables substituted, without running or clearing it."""
     begun = shell.source.unfinished
     shell.output.text(shell.take_query_buffer())
     shell.source.unfinished = begun
 
 
 def _reset(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\r`: discard the unfinished statement in the query buffer."""
     shell.source.unfinished = None
     shell.output.notice("Query buffer cleared.")
 
 
 def _run_values(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\gexec`: execute the query buffer, and then each non-NULL value of its result as SQL."""
     rows = shell.read(shell.take_query_buffer(), rows_max=_ROWS_MAX + 1)[1]
     if len(rows) > _ROWS_MAX:
         raise CommandError(f"\\gexec is limited to {_ROWS_MAX:,} rows")
@@ -72,6 +76,7 @@ def _run_values(shell: Interpreter, _: list[str]) -> None:
 
 
 def _describe(shell: Interpreter, _: list[str]) -> None:
+    r"""Run `\gdesc`: print the result columns of the query buffer without executing it."""
     shell.execute(f"DESCRIBE {shell.take_query_buffer()}")
 
 

@@ -18,6 +18,7 @@ _LEAST_S = 0.1
 
 
 def _top(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\top`: show live database activity until the user quits. Raises CommandError without a terminal."""
     every_s = max(number(words[0], "\\top"), _LEAST_S) if words else _EVERY_S
     if not (sys.stdin.isatty() and sys.stdout.isatty()):
         raise CommandError(

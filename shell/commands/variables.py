@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 
 def _assign(shell: Interpreter, name: str, value: str) -> None:
+    """Set a shell variable. Raises CommandError for an invalid name or value."""
     try:
         set_variable(shell.settings, name, value)
     except ValueError as error:
@@ -25,6 +26,7 @@ def _assign(shell: Interpreter, name: str, value: str) -> None:
 
 
 def _set(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\set`: set a variable to the concatenated values or, without arguments, list all variables."""
     if words:
         _assign(shell, words[0], "".join(words[1:]))
         return
@@ -33,6 +35,7 @@ def _set(shell: Interpreter, words: list[str]) -> None:
 
 
 def _unset(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\unset`: remove the named variables. Raises CommandError for one that controls a shell setting."""
     for name in words:
         if name in SWITCHES:
             raise CommandError(f"{name} is a shell setting and cannot be unset: use \\set {name} off")
@@ -40,14 +43,17 @@ def _unset(shell: Interpreter, words: list[str]) -> None:
 
 
 def _names(shell: Interpreter, _: Sequence[str]) -> Completions:
+    """Return the sorted names of the variables that are set, as tab completions."""
     return sorted(shell.settings.variables)
 
 
 def _settable(shell: Interpreter, words: Sequence[str]) -> Completions:
+    r"""Return the tab completions for the name in `\set`: existing variables, and switches such as ECHO."""
     return () if words else sorted({*shell.settings.variables, *SWITCHES})
 
 
 def _set_from_row(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\gset`: store each column of the query buffer's single row in a variable. NULL unsets it."""
     columns, rows = shell.read(shell.take_query_buffer(), rows_max=2)
     if len(rows) != 1:
         raise CommandError(
@@ -62,14 +68,17 @@ def _set_from_row(shell: Interpreter, words: list[str]) -> None:
 
 
 def _echo(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\echo`: print the arguments to the query output."""
     shell.output.text(" ".join(words))
 
 
 def _warn(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\warn`: print the arguments to standard error."""
     shell.output.notice(" ".join(words))
 
 
 def _ask(shell: Interpreter, words: list[str]) -> None:
+    r"""Run `\prompt`: print a prompt, and store one line of standard input in a variable."""
     *text, name = words
     sys.stderr.write(visible(" ".join(text)))
     sys.stderr.flush()

@@ -95,4 +95,5 @@ def _section(name: str) -> tuple[Path, dict[str, Any]]:
 
 
 def _config_error(path: Path, what: str, hint: str = "") -> Error:
+    """Return the error (F0000) for an invalid `config.toml`, prefixed with its path."""
     return ProgrammingError(f"{path}: {what}", sqlstate="F0000", hint=hint or None)

@@ -96,8 +96,10 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style, li
 
 
 def _widened(widths: Sequence[int], cells: Sequence[Texts]) -> list[int]:
+    """Return the column widths, each enlarged to fit that column's widest cell in a batch."""
     return [max(width, texts.width()) for width, texts in zip(widths, cells, strict=True)]
 
 
 def _cells(batch: Batch, null: str) -> list[Texts]:
+    """Return a batch's columns as display text, with control characters escaped and `null` for NULL."""
     return [texts.changed(CONTROLS, show_controls).filled(null) for texts in batch.texts()]

@@ -38,6 +38,7 @@ def _array(texts: Iterable[str]) -> pa.Array:
 
 
 def _scalar(text: str) -> pa.Scalar:
+    """Build an Arrow string scalar without importing pandas."""
     return _array([text])[0]
 
 
@@ -51,11 +52,11 @@ class ArrowTexts(Texts):
         self.array = texts
 
     def filled(self, null: str) -> Texts:
-        """See `Texts`."""
+        """Return the column with each NULL replaced by `null`."""
         return ArrowTexts(_compute().fill_null(self.array, _scalar(null))) if self.array.null_count else self
 
     def changed(self, special: re.Pattern[str], change: Callable[[str], str]) -> Texts:
-        """See `Texts`."""
+        """Return the column with `change` applied to each value in which `special` matches. NULLs are kept."""
         pc = _compute()
         found = pc.match_substring_regex(self.array, special.pattern)
         found = pc.coalesce(found, pc.is_valid(found))
@@ -65,31 +66,32 @@ class ArrowTexts(Texts):
         return ArrowTexts(pc.replace_with_mask(self.array, found, _array(map(change, chosen))))
 
     def enclosed(self, before: str, after: str) -> Texts:
-        """See `Texts`."""
+        """Return the column with a prefix and a suffix added to each non-NULL value."""
         pc = _compute()
         return ArrowTexts(
             pc.binary_join_element_wise(_scalar(before), self.array, _scalar(after), _scalar(""))
         )
 
     def padded(self, width: int, right: bool) -> Texts:
-        """See `Texts`."""
+        """Return the column padded with spaces to a display width, right-aligned if `right`."""
         pc = _compute()
         if self._is_ascii():
             return ArrowTexts((pc.utf8_lpad if right else pc.utf8_rpad)(self.array, width))
         return ArrowTexts(_array(pad(text, width, right) for text in self.array.to_pylist()))
 
     def width(self) -> int:
-        """See `Texts`."""
+        """Return the display width of the widest value."""
         pc = _compute()
         if self._is_ascii():
             return int(pc.max(pc.binary_length(self.array)).as_py())
         return max(map(display_width, self.array.to_pylist()))
 
     def to_list(self) -> list[str | None]:
-        """See `Texts`."""
+        """Return the strings as a Python list, with None for NULL."""
         return list(self.array.to_pylist())
 
     def _is_ascii(self) -> bool:
+        """Return whether all values are ASCII, so that their byte lengths are their display widths."""
         pc = _compute()
         return bool(pc.all(pc.string_is_ascii(self.array)).as_py())
 
@@ -105,19 +107,22 @@ class ArrowBatch(Batch):
         return int(self._rows.num_rows)
 
     def part(self, start: int, stop: int) -> Batch:
-        """See `Batch`."""
+        """Return the rows from `start` up to but excluding `stop`, without copying them."""
         return ArrowBatch(self._rows.slice(start, stop - start), self._printer)
 
     def followed_by(self, others: Sequence[ArrowBatch]) -> Batch:
-        """See `Batch`."""
+        """Return one batch of these rows followed by those of `others`."""
         return ArrowBatch(pa.concat_batches([self._rows, *(one._rows for one in others)]), self._printer)
 
     def texts(self) -> Sequence[Texts]:
-        """See `Batch`."""
+        """Have DuckDB format each column, and return the columns of strings."""
         return [ArrowTexts(column) for column in self._printer.printed(self._rows)]
 
     def cells(self) -> list[list[str | None]]:
-        """See `Batch`. Python formats a few integers and strings faster than DuckDB can prepare a query."""
+        """Return the formatted columns as lists, with None for NULL.
+
+        Python formats a few integers and strings faster than DuckDB can prepare a query.
+        """
         rows, expressions = self._rows, self._printer.expressions
         found = {
             at: [None if value is None else str(value) for value in rows.column(at).to_pylist()]
@@ -130,7 +135,7 @@ class ArrowBatch(Batch):
         return [found[at] for at in range(rows.num_columns)]
 
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
-        """See `Batch`."""
+        """Join all rows into one string, with each row's cells interleaved with the separators `between`."""
         arrays = [
             one.array if isinstance(one, ArrowTexts) else _array(text or "" for text in one.to_list())
             for one in columns
@@ -156,11 +161,13 @@ _PRINTED = "CAST({} AS VARCHAR)"
 
 
 def _printed(type_name: str) -> str:
+    """Return the SQL template that casts a column of this type to DuckDB's text."""
     # A HUGEINT arrives as DECIMAL(38, 0), whose range excludes its smallest value.
     return "CAST(CAST({} AS HUGEINT) AS VARCHAR)" if type_name == "HUGEINT" else _PRINTED
 
 
 def _json(type_name: str) -> str:
+    """Return the SQL template that formats a column of this non-nested type as single-line JSON."""
     kind = parse_type(type_name)
     if kind.name in ("FLOAT", "DOUBLE"):
         return (

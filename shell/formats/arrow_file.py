@@ -21,7 +21,7 @@ class _Counted(io.RawIOBase):
         self._bytes = 0
 
     def writable(self) -> bool:
-        """Return True."""
+        """Return True, so that Arrow accepts this stream for writing."""
         return True
 
     def write(self, data: Any) -> int:

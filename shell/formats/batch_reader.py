@@ -50,6 +50,7 @@ def wants_arrow(expects_many: bool, takes_json: bool) -> WantsArrow:
 
 
 def _takes_arrow(columns: Sequence[Column], takes_json: bool) -> bool:
+    """Return whether the rows can be formatted from Arrow: always, except for JSON output of nested types."""
     return not takes_json or not any(_OWN_JSON.search(column.type) for column in columns)
 
 
@@ -62,6 +63,7 @@ def _types_in_arrow(columns: Sequence[Column]) -> Sequence[str]:
 
 
 def _needs_arrow(columns: Sequence[Column]) -> bool:
+    """Return whether a column's type, such as INTERVAL or DATE, has values that Python cannot hold exactly."""
     return any(_NOT_IN_PYTHON.search(column.type) for column in columns)
 
 

@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the text of the table."""
+    """Yield all rows as an aligned table with box-drawing borders."""
     return aligned.render(columns, batches, style, aligned.DRAWN)
 
 

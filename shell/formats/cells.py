@@ -50,5 +50,6 @@ def show_controls(text: str) -> str:
 
 
 def _shown(match: re.Match[str]) -> str:
+    """Return the visible escape sequence for a matched control character."""
     number = ord(match[0])
     return _NAMED.get(match[0], f"\\x{number:02x}" if number < 256 else f"\\u{number:04x}")

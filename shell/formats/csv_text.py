@@ -24,15 +24,17 @@ _NUMBER = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?")
 
 
 def _escape_formula(text: str) -> str:
+    """Prefix formula-like text with `'`, so that spreadsheets do not run it. Negative numbers are kept."""
     return text if _NUMBER.fullmatch(text) else f"'{text}"
 
 
 def _quote(text: str) -> str:
+    """Enclose a CSV field in double quotes, doubling those inside it."""
     return '"' + text.replace('"', '""') + '"'
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the header and then one record per row."""
+    """Yield the result as CSV: the header and then one record per row."""
     null = style.null_or("")
     special = re.compile(f'["\r\n{re.escape(style.separator)}]|^$|^{re.escape(null)}$')
     is_number = [parse_type(column.type).is_number for column in columns]

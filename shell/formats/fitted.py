@@ -53,7 +53,7 @@ _LEFT_OUT = _Shown("…", "…", (), False, gap=True)
 def render(
     columns: Sequence[Column], batches: Iterable[Batch], style: Style, screen: Screen
 ) -> Iterator[str]:
-    """Yield the whole table in one piece, and then its footer."""
+    """Yield a table cut to the terminal's size in one piece, and then a footer with its counts."""
     top, bottom, count = _head_and_tail(batches, screen.max_rows)
     if len(columns) == count == 1:
         text = top[0].cells()[0][0] or ""
@@ -83,6 +83,7 @@ def fits_all_columns(columns: Sequence[Column], rows: Batch, style: Style, scree
 
 
 def _count(count: int, shown: int, what: str) -> str:
+    """Format a footer count, such as `1,000 rows`, adding `, 40 shown` if some are omitted."""
     return f"{count:,} {what}{'' if count == 1 else 's'}" + (f", {shown:,} shown" if shown < count else "")
 
 
@@ -126,6 +127,7 @@ def _slice(batches: Sequence[Batch], start: int, stop: int | None) -> list[Batch
 
 
 def _columns(columns: Sequence[Column], batches: Sequence[Batch]) -> list[_Shown]:
+    """Return the columns for display, each with its name, type and formatted cells, control characters escaped."""
     cells: list[list[str | None]] = [[] for _ in columns]
     if batches:
         # Format all batches at once, because a few rows cost as much as many.

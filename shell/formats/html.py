@@ -17,6 +17,7 @@ _SPECIAL = re.compile(f"{CONTROLS.pattern}|[&<>\"']")
 
 
 def _cell(text: str) -> str:
+    """Escape a value for an HTML cell, with `<br>` for line breaks and visible control characters."""
     return "<br>".join(show_controls(line) for line in text.translate(_ESCAPES).split("\n"))
 
 

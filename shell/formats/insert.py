@@ -54,6 +54,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
 
 
 def _doubled(text: str) -> str:
+    """Double each single quote, for use inside an SQL string literal."""
     return text.replace("'", "''")
 
 

@@ -12,7 +12,7 @@ from .format import Format, Style
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the array. An error leaves it unclosed, so that no parser mistakes it for the complete result."""
+    """Yield the rows as a JSON array. An error leaves it unclosed, so that no parser takes it for complete."""
     opening = "[\n"
     for lines in json_lines.render(columns, batches, style):
         yield opening + lines[:-1].replace("\n", ",\n")

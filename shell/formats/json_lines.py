@@ -30,6 +30,7 @@ def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) ->
 
 
 def _escaped(text: str) -> str:
+    """Replace the control characters that JSON leaves raw with their Unicode escapes."""
     return _RAW.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
 
 

@@ -30,12 +30,13 @@ _SPECIAL = re.compile(f"{CONTROLS.pattern}|{_RESERVED.pattern}|--|''|``|,,|[?!]`
 
 
 def _cell(text: str) -> str:
+    """Escape a value for one line of a LaTeX table: reserved characters, ligatures and a leading `[` or `*`."""
     escaped = _RESERVED.sub(lambda match: _ESCAPES[match[0]], show_controls(text.replace("\n", " ")))
     return _OPTION.sub(r"\1{\2}", _LIGATURE.sub(r"\g<0>{}", escaped))
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the table, with rules at the top, under the header and at the bottom."""
+    """Yield the result as a LaTeX `tabular`, with rules at the top, under the header and at the bottom."""
     null = _cell(style.null_or("NULL"))
     between = uniform_separators(" & ", len(columns), "", " \\\\\n")
     places = "".join("r" if parse_type(column.type).is_number else "l" for column in columns)

@@ -21,6 +21,7 @@ _BEGINS_LINK = re.compile(r":(?=//)|www(?=\.)")
 
 
 def _cell(text: str) -> str:
+    """Escape the Markdown and HTML markup in a table cell, with `<br>` for line breaks."""
     escaped = _MARKUP.sub(r"\\\g<0>", _BEGINS_ENTITY.sub("&amp;", text)).replace("<", "&lt;")
     if escaped != text:
         escaped = _BEGINS_LINK.sub(r"\g<0>\\", escaped)
@@ -28,7 +29,7 @@ def _cell(text: str) -> str:
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the table. Without a header it has only rows, which can be appended to another table."""
+    """Yield a Markdown table. Without a header it has only rows, which can be appended to another table."""
     null = _cell(style.null_or("NULL"))
     between = uniform_separators(" | ", len(columns), "| ", " |\n")
     if style.header:

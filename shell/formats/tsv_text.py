@@ -18,11 +18,12 @@ _ESCAPES = {"\\": "\\\\", "\t": "\\t", "\n": "\\n", "\r": "\\r"}
 
 
 def _field(text: str) -> str:
+    """Escape the backslashes, tabs and line breaks in a TSV field, as PostgreSQL's COPY does."""
     return _SPECIAL.sub(lambda match: _ESCAPES[match[0]], text)
 
 
 def render(columns: Sequence[Column], batches: Iterable[Batch], style: Style) -> Iterator[str]:
-    """Yield the header and then one line per row."""
+    """Yield the result as tab-separated values: the header and then one line per row."""
     null = style.null_or("\\N")
     between = uniform_separators("\t", len(columns))
     if style.header:

@@ -19,30 +19,30 @@ class ValueTexts(Texts):
         self._texts = texts
 
     def filled(self, null: str) -> Texts:
-        """See `Texts`."""
+        """Return the column with each NULL replaced by `null`."""
         return ValueTexts([null if text is None else text for text in self._texts])
 
     def changed(self, special: re.Pattern[str], change: Callable[[str], str]) -> Texts:
-        """See `Texts`."""
+        """Return the column with `change` applied to each value in which `special` matches. NULLs are kept."""
         found = special.search
         return ValueTexts(
             [text if text is None or found(text) is None else change(text) for text in self._texts]
         )
 
     def enclosed(self, before: str, after: str) -> Texts:
-        """See `Texts`."""
+        """Return the column with a prefix and a suffix added to each non-NULL value."""
         return ValueTexts([None if text is None else f"{before}{text}{after}" for text in self._texts])
 
     def padded(self, width: int, right: bool) -> Texts:
-        """See `Texts`."""
+        """Return the column padded with spaces to a display width, right-aligned if `right`."""
         return ValueTexts([pad(text or "", width, right) for text in self._texts])
 
     def width(self) -> int:
-        """See `Texts`."""
+        """Return the display width of the widest value."""
         return max(display_width(text or "") for text in self._texts)
 
     def to_list(self) -> list[str | None]:
-        """See `Texts`."""
+        """Return the strings as a new list, with None for NULL."""
         return list(self._texts)
 
 
@@ -57,22 +57,22 @@ class ValueBatch(Batch):
         return len(self._rows)
 
     def part(self, start: int, stop: int) -> Batch:
-        """See `Batch`."""
+        """Return the rows from `start` up to but excluding `stop`."""
         return ValueBatch(self._rows[start:stop], self._encoders)
 
     def followed_by(self, others: Sequence[ValueBatch]) -> Batch:
-        """See `Batch`."""
+        """Return one batch of these rows followed by those of `others`."""
         return ValueBatch([row for one in (self, *others) for row in one._rows], self._encoders)
 
     def texts(self) -> Sequence[Texts]:
-        """See `Batch`."""
+        """Format each non-NULL value with its column's encoder, and return the columns of strings."""
         return [
             ValueTexts([None if value is None else encode(value) for value in values])
             for encode, values in zip(self._encoders, zip(*self._rows, strict=True), strict=True)
         ]
 
     def joined(self, columns: Sequence[Texts], between: Sequence[str]) -> str:
-        """See `Batch`."""
+        """Join all rows into one string, with each row's cells interleaved with the separators `between`."""
         # The operator % is by far the fastest way to lay out a row.
         template = "%s".join(text.replace("%", "%%") for text in between)
         return "".join([template % row for row in zip(*(one.to_list() for one in columns), strict=True)])

@@ -43,6 +43,7 @@ def parse_type(text: str) -> ValueType:
 
 
 def _for_printing(kind: type_names.Type) -> ValueType:
+    """Simplify a parsed type to a `ValueType`: an ARRAY becomes a LIST, and a UNION loses its members."""
     if kind.name == "UNION":  # A UNION's Python value does not identify its member.
         return ValueType(kind.name)
     return ValueType(

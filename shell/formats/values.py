@@ -38,6 +38,7 @@ def json_encoder(type_name: str) -> Encoder:
 
 
 def _text(value_type: ValueType) -> Encoder:
+    """Return the function that formats non-NULL values of a parsed type as DuckDB's text."""
     match value_type.name:
         case "VARCHAR" | "UUID" | "JSON" | "BIT" | "ENUM":
             return str
@@ -54,6 +55,7 @@ def _text(value_type: ValueType) -> Encoder:
 
 
 def _json(value_type: ValueType) -> Encoder:
+    """Return the function that formats non-NULL values of a parsed type as JSON."""
     match value_type.name:
         case "VARCHAR" | "UUID" | "BIT" | "ENUM":
             return lambda value: quote_json(str(value))
@@ -71,6 +73,7 @@ def _json(value_type: ValueType) -> Encoder:
 
 
 def _boolean(value: Any) -> str:
+    """Format a boolean as `true` or `false`."""
     return "true" if value else "false"
 
 
@@ -111,6 +114,7 @@ def _any_text(value: Any) -> str:
 
 
 def _any_json(value: Any) -> str:
+    """Format a value as JSON according to its Python type. Types that JSON lacks become strings."""
     match value:
         case bool():
             return _boolean(value)
@@ -129,6 +133,7 @@ def _any_json(value: Any) -> str:
 
 
 def _finite_or_quoted(value: float, encode: Encoder) -> str:
+    """Format a finite float with `encode`, and NaN or an infinity as a JSON string."""
     if math.isfinite(value):
         return encode(value)
     if math.isnan(value):
@@ -164,10 +169,12 @@ def _interval(value: datetime.timedelta) -> str:
 
 
 def _blob(value: bytes) -> str:
+    """Format bytes as BLOB text: printable ASCII as it is, and other bytes and backslashes as hex escapes."""
     return "".join(chr(b) if 32 <= b < 127 and b != 92 else f"\\x{b:02X}" for b in value)
 
 
 def _child(value_type: ValueType, index: int) -> ValueType:
+    """Return the type of member `index` of a nested type: the last if there are fewer, or UNKNOWN if none."""
     children = value_type.children
     return children[min(index, len(children) - 1)] if children else ValueType("UNKNOWN")
 
@@ -187,6 +194,7 @@ def _map_items(value: Any, value_type: ValueType) -> list[tuple[Any, Any]] | Non
 
 
 def _nested_text(value: Any, value_type: ValueType) -> str:
+    """Format a list, tuple, struct or map as DuckDB's text, quoting strings that would be ambiguous."""
     def inner(item: Any, index: int) -> str:
         if item is None:
             return "NULL"
@@ -206,6 +214,7 @@ def _nested_text(value: Any, value_type: ValueType) -> str:
 
 
 def _nested_json(value: Any, value_type: ValueType) -> str:
+    """Format a list or tuple as a JSON array, and a struct or map as a JSON object."""
     def inner(item: Any, index: int) -> str:
         return "null" if item is None else _json(_child(value_type, index))(item)
 

@@ -97,6 +97,7 @@ class CatalogReader:
             waited_s += _CANCEL_AGAIN_S
 
     def _run(self) -> None:
+        """Refresh the names each time `look` asks for it, until `close`. A failed read is ignored."""
         while True:
             self._wanted.wait()
             self._wanted.clear()
@@ -112,6 +113,7 @@ class CatalogReader:
         self._close_session()
 
     def _read(self) -> None:
+        """Reload the tables and views if the catalog version has changed, and the first time also built-in names."""
         if self._is_stale:
             self._close_session()
             self._is_stale = False
@@ -132,6 +134,7 @@ class CatalogReader:
         self._change(version=version, relations=(*tables, *read_views(self._rows), *system_tables()))
 
     def _change(self, **changes: Any) -> None:
+        """Publish a new snapshot of the names with these fields replaced, unless the user has left the database."""
         with self._lock:
             if not self._is_stale:
                 names = replace(self._names, **changes)
@@ -139,6 +142,7 @@ class CatalogReader:
                 self._names = names
 
     def _rows(self, sql: str) -> Iterator[Row]:
+        """Yield a query's rows from the reader's session in small batches, or nothing if it has no session."""
         if self._session is None:
             return
         result = self._session.execute(sql)
@@ -149,6 +153,7 @@ class CatalogReader:
             result.close()
 
     def _close_session(self) -> None:
+        """Close the reader's own session, if any, so that the next read opens a new one."""
         session, self._session = self._session, None
         if session is not None:
             session.close()

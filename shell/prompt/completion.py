@@ -140,6 +140,7 @@ class ShellCompleter(Completer):
                 yield Candidate(names.quoted(one.name), one.kind)
 
     def _expression(self, cursor: Cursor) -> Iterator[Candidate]:
+        """Yield the candidates in an expression: join conditions, columns, table aliases, keywords and functions."""
         names = self._reader.names
         sources, _ = sources_at(cursor.statement, cursor.offset, names.columns)
         if cursor.word(1) == "ON":
@@ -166,6 +167,7 @@ def _admin_words(cursor: Cursor) -> Iterator[Candidate]:
 
 
 def _phrases(phrases: Sequence[str], cursor: Cursor) -> Iterator[Candidate]:
+    """Return keyword phrases as completion candidates, in the letter case that the user is typing."""
     return (Candidate(_in_case(phrase, cursor), "", CLAUSE) for phrase in phrases)
 
 
@@ -187,6 +189,7 @@ def _conditions(sources: Sequence[Source]) -> Iterator[str]:
 
 
 def _schemas(relations: Iterable[Relation]) -> list[str]:
+    """Return the sorted, distinct schema names of the relations."""
     return sorted({one.schema for one in relations})
 
 

@@ -163,4 +163,5 @@ def _takes_a_file(before: Sequence[Lexeme]) -> bool:
 
 
 def _is_name(lexeme: Lexeme) -> bool:
+    """Return whether a lexeme can be an identifier: a bare word or a quoted name."""
     return lexeme.kind in (Kind.WORD, Kind.QUOTED)

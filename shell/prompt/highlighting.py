@@ -75,6 +75,7 @@ class SqlLexer(Lexer):
         yield "", text[end:]
 
     def _style(self, lexeme: Lexeme, following: str) -> str:
+        """Return a lexeme's highlighting class, such as keyword, function or string, or "" for none."""
         if lexeme.kind is not Kind.WORD:
             return _CLASSES.get(lexeme.kind, "")
         if following == "(" and lexeme.text.lower() in self._names().function_names:

@@ -46,11 +46,13 @@ class Interrupts:
         self._handle(self._previous)
 
     def _on_sigint(self, _: int, __: FrameType | None) -> None:
+        """Raise KeyboardInterrupt for the first Ctrl-C inside `run`, and only record any other."""
         if self._raises:
             self._raises = False  # A second interrupt could escape while the first is being handled.
             raise KeyboardInterrupt
         self._is_pending = True
 
     def _handle(self, handler: Callable[[int, FrameType | None], object] | int | None) -> None:
+        """Install a SIGINT handler. Outside the main thread, do nothing."""
         if threading.current_thread() is threading.main_thread():
             signal.signal(signal.SIGINT, handler)

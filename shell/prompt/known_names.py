@@ -116,6 +116,7 @@ class Names:
         return name if is_plain else quote_identifier(name)
 
     def _written(self, one: Relation) -> str:
+        """Return a relation's name as it is typed in SQL: quoted as needed, with its schema unless that is `main`."""
         schema = "" if one.schema == "main" else f"{self.quoted(one.schema)}."
         return f"{schema}{self.quoted(one.name)}"
 
@@ -205,6 +206,7 @@ def read_language(query: Query) -> dict[str, Any]:
 
 
 def _described(query: Query, kind: str, condition: str) -> list[Relation]:
+    """Query information_schema for the relations that match an SQL condition, with their columns."""
     return _relations(
         kind,
         query(
@@ -224,5 +226,6 @@ def _relations(kind: str, rows: Iterable[Row]) -> list[Relation]:
 
 
 def _signature(parameters: Sequence[str | None], returned: str | None) -> str:
+    """Format a function's parameters and return type, such as `(string, start) → VARCHAR`."""
     takes = ", ".join(parameter or "…" for parameter in parameters)
     return f"({takes})" + (f" → {returned}" if returned else "")

@@ -147,6 +147,7 @@ def _place(shell: Interpreter) -> Path | str | None:
 
 
 def _bare(text: str) -> str:
+    """Return input in lower case, without surrounding whitespace or trailing semicolons."""
     return text.strip().rstrip(";").lower()
 
 

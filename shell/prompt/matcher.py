@@ -26,7 +26,7 @@ _FEWEST_SCATTERED = 2
 
 @dataclass(frozen=True, slots=True)
 class Candidate:
-    """An `Candidate` is a completion candidate. `meaning` is its menu annotation; a lower `weight` ranks higher."""
+    """A `Candidate` is a possible completion. `meaning` is its menu annotation; a lower `weight` ranks higher."""
 
     text: str
     meaning: str = ""

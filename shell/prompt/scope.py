@@ -110,6 +110,7 @@ def _word(items: Sequence[Lexeme | _Group], index: int) -> str:
 
 
 def _symbol(items: Sequence[Lexeme | _Group], index: int) -> str:
+    """Return the punctuation or operator at `index`, or an empty string if there is none."""
     item = items[index] if 0 <= index < len(items) else None
     return item.text if isinstance(item, Lexeme) and item.kind is Kind.SYMBOL else ""
 

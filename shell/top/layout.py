@@ -54,6 +54,7 @@ def draw(before: Sample | None, now: Sample, columns: int, lines: int) -> Render
 
 
 def _head(speeds: dict[str, Rate], columns: int) -> RenderableType:
+    """Render the top line: total statements and failures per second, the time and the quit key."""
     statements = sum(rate.statements for rate in speeds.values())
     errors = sum(rate.errors for rate in speeds.values())
     summary = f"{statements:,.0f} statements/s, {errors:,.0f} failed/s" if speeds else "measuring …"
@@ -68,6 +69,7 @@ def _head(speeds: dict[str, Rate], columns: int) -> RenderableType:
 
 
 def _nodes(now: Sample, speeds: dict[str, Rate], columns: int, count: int) -> RenderableType:
+    """Render a table of up to `count` nodes, with their status, throughput, latency and replication lag."""
     wide = columns >= _NARROW_COLUMNS
     heads = ["node", *(["role", "status", "health"] if wide else ["status"]), "stmt/s", "mean ms", "lag s"]
     table = _table(heads, right_from=3 if wide else 2)
@@ -105,6 +107,7 @@ def _shards(shards: dict[int, float], columns: int, lines: int) -> tuple[Rendera
 
 
 def _waits(now: Sample, count: int) -> RenderableType:
+    """Render up to `count` lock waits, each as a line with the session, its blockers and the lock."""
     lines = [
         f"{wait.node} {wait.session} blocked by {', '.join(wait.blocked_by)}: {wait.mode} on {wait.resource}"
         for wait in now.waits[:count]
@@ -113,6 +116,7 @@ def _waits(now: Sample, count: int) -> RenderableType:
 
 
 def _running(now: Sample, lines: int, columns: int) -> RenderableType:
+    """Render the active sessions with their age and statement, and in a wide window their user and state."""
     wide = columns >= _NARROW_COLUMNS
     grid = Table.grid(padding=(0, 1))
     grid.add_column(justify="right", no_wrap=True, min_width=_AGE_CHARS)
@@ -129,6 +133,7 @@ def _running(now: Sample, lines: int, columns: int) -> RenderableType:
 
 
 def _table(heads: Sequence[str], right_from: int) -> Table:
+    """Return an empty borderless table with these headings, right-aligned from column `right_from` on."""
     table = Table(box=None, pad_edge=False, header_style="dim", expand=True)
     for number, head in enumerate(heads):
         table.add_column(head, justify="right" if number >= right_from else "left", no_wrap=True)
@@ -136,8 +141,10 @@ def _table(heads: Sequence[str], right_from: int) -> Table:
 
 
 def _title(text: str) -> RenderableType:
+    """Render a section heading in bold, truncated to one line."""
     return Text(text, "bold", no_wrap=True, overflow="ellipsis")
 
 
 def _format_number(value: float | None, digits: int) -> str:
+    """Format a number with thousands separators and `digits` decimals, or `-` for None."""
     return "-" if value is None else f"{value:,.{digits}f}"

@@ -112,7 +112,7 @@ def take(query: Callable[[str], list[Row]]) -> Sample:
 
 
 def rates(before: Sample, now: Sample) -> dict[str, Rate]:
-    """Return the rates of the nodes that appear in both samples."""
+    """Return the throughput, error rate and mean latency of each node that appears in both samples."""
     return {
         node: _rate(before.work[node], after, now.at - before.at)
         for node, after in now.work.items()
@@ -132,6 +132,7 @@ def shard_rates(before: Sample, now: Sample) -> dict[int, float]:
 
 
 def _rate(before: tuple[float, ...], after: tuple[float, ...], spent_s: float) -> Rate:
+    """Compute a node's statements and errors per second, and mean latency, from two readings of its counters."""
     # A restarted node counts from zero again.
     calls, errors, total_ms = (max(new - old, 0) for old, new in zip(before, after, strict=True))
     return Rate(calls / spent_s, errors / spent_s, total_ms / calls if calls else None)

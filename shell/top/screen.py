@@ -59,6 +59,7 @@ class Sampler:
         self._session.close()
 
     def _run(self) -> None:
+        """Take a sample at each interval and keep the last two, until `close` or an error, which is recorded."""
         try:
             while not self._over.is_set():
                 self.samples = (*self.samples[-1:], take(self._query))
@@ -67,6 +68,7 @@ class Sampler:
             self.error = error
 
     def _query(self, sql: str) -> list[Row]:
+        """Run a query in the sampler's session and return all its rows."""
         with closing(self._session.execute(sql)) as result:
             return result.fetchall()
 

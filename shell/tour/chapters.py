@@ -96,6 +96,7 @@ def preparation(files: FlightFiles, shards: int) -> tuple[str, ...]:
 
 
 def _nodes() -> Chapter:
+    """Return the tour chapter that starts three nodes and shows their roles."""
     return Chapter(
         "Three nodes",
         "A cluster consists of several nodes, each with a full copy of the database. Clients can connect to "
@@ -112,6 +113,7 @@ def _nodes() -> Chapter:
 
 
 def _sharding(files: FlightFiles, shards: int) -> Chapter:
+    """Return the tour chapter that creates and loads the sharded tables, and shows where their rows are."""
     return Chapter(
         "Sharded tables",
         "CREATE TABLE specifies how a table's rows are distributed across shards. Each shard is a separate "
@@ -134,6 +136,7 @@ def _sharding(files: FlightFiles, shards: int) -> Chapter:
 
 
 def _tables(shards: int) -> tuple[Stop, ...]:
+    """Return the tour's CREATE TABLE stops: hash, co-located, range, directory and reference tables."""
     return (
         Stop(
             f"HASH: the hash of the plane's tail number assigns each flight to one of {shards} shards.",
@@ -168,6 +171,7 @@ def _tables(shards: int) -> tuple[Stop, ...]:
 
 
 def _loading(files: FlightFiles) -> tuple[Stop, ...]:
+    """Return the tour's stops that COPY each of the five CSV files into its table."""
     return tuple(
         Stop(
             why,
@@ -188,6 +192,7 @@ def _loading(files: FlightFiles) -> tuple[Stop, ...]:
 
 
 def _replication() -> Chapter:
+    """Return the tour chapter on replication lag and modes, read consistency and checking replicas."""
     return Chapter(
         "Replication",
         "Every node holds a replica. A commit is acknowledged once a majority of the nodes have written it "
@@ -221,6 +226,7 @@ def _replication() -> Chapter:
 
 
 def _transactions() -> Chapter:
+    """Return the tour chapter in which two users' transactions deadlock and one is aborted."""
     return Chapter(
         "Transactions and a deadlock",
         "A transaction can write to any number of shards and commits atomically. In this chapter two users, "
@@ -259,6 +265,7 @@ def _transactions() -> Chapter:
 
 
 def _queries() -> Chapter:
+    """Return the tour chapter on query plans: routing, pruning, partial aggregates and joins."""
     return Chapter(
         "Queries and their plans",
         "Queries are ordinary DuckDB SQL. EXPLAIN shows which shards are read, what runs on each, and why.",
@@ -314,6 +321,7 @@ def _queries() -> Chapter:
 
 
 def _failure() -> Chapter:
+    """Return the tour chapter that kills the primary, shows the failover and restarts the node."""
     return Chapter(
         "Node failure",
         "Any node can fail at any time. Acknowledged commits are preserved, and the remaining nodes fail "
@@ -349,6 +357,7 @@ def _failure() -> Chapter:
 
 
 def _monitoring() -> Chapter:
+    """Return the tour chapter on statement statistics and alerts."""
     return Chapter(
         "Monitoring",
         "Each node reports its activity in system tables, on a web dashboard, and at /metrics for "
@@ -377,6 +386,7 @@ def _monitoring() -> Chapter:
 
 
 def _configuration() -> Chapter:
+    """Return the tour chapter on cluster and session settings."""
     return Chapter(
         "Settings",
         "Session settings work as in DuckDB. Cluster settings apply to all nodes.",
@@ -408,6 +418,7 @@ def _configuration() -> Chapter:
 
 
 def _groups() -> Chapter:
+    """Return the tour chapter that creates two replication groups and a table distributed across them."""
     return Chapter(
         "Distributed tables",
         "So far, every node stores all the data. Nodes can also form replication groups, each with its own "

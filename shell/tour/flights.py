@@ -49,6 +49,7 @@ def find_flights(scratch: Path) -> FlightFiles:
 
 
 def _unpack(packed: Path, name: str, scratch: Path) -> Path:
+    """Extract the file `name` from a ZIP archive into `scratch`, and return its path. Raises FlightsMissingError."""
     target = scratch / name
     try:
         with zipfile.ZipFile(packed) as archive, archive.open(name) as source, target.open("wb") as copy:

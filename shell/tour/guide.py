@@ -48,7 +48,7 @@ class Guide:
         """This maps each user to their statement that is waiting for a lock."""
 
     def show(self, number: int, chapter: Chapter) -> None:
-        """Show a chapter. Raises errors.Error, KeyboardInterrupt."""
+        """Print a chapter's introduction, and run and print each stop. Raises errors.Error, KeyboardInterrupt."""
         self._page.chapter(number, chapter.title, chapter.intro)
         with ThreadPoolExecutor() as threads:
             try:
@@ -63,6 +63,7 @@ class Guide:
                 self._stage.close_user_sessions()  # This fails any statement that still waits, so the threads end.
 
     def _show_statement(self, stop: Stop, threads: ThreadPoolExecutor) -> None:
+        """Print a stop's explanation and SQL, and run it, in the background if it is meant to wait for a lock."""
         if stop.why:
             self._page.why(stop.why)
         if (waiting := self._waiting.pop(stop.who, None)) is not None:
@@ -78,9 +79,11 @@ class Guide:
             run_cancellable(partial(self._run, session, stop), session.cancel)
 
     def _count_waiting(self) -> object:
+        """Return the query result that counts the cluster's ungranted lock requests, to detect a new wait."""
         return self._stage.session().execute(_WAITING).fetchall()
 
     def _run(self, session: RemoteSession, stop: Stop) -> None:
+        """Run a stop's statement, and print its plan if wanted, and its result or expected error."""
         if stop.plan:
             plan = session.execute(f"EXPLAIN {stop.sql}").fetchall()
             self._page.plan("\n".join(str(line) for (line,) in plan))
@@ -103,6 +106,7 @@ class Guide:
             time.sleep(_POLL_S)
 
     def _print_result(self, answer: Answer, whose: str = "") -> None:
+        """Print a result's first rows, and then its row count or command tag with its duration."""
         count, tag = len(answer.rows), answer.tag
         if answer.columns:
             self._page.rows(answer.columns, answer.rows[:SHOWN_ROWS], more=count > SHOWN_ROWS)

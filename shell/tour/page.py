@@ -67,28 +67,36 @@ class PlainPage:
     """A `PlainPage` prints text without escape codes."""
 
     def title(self, text: str) -> None:
+        """Print the tour's title as a plain line."""
         print(text)
 
     def chapter(self, number: int, title: str, intro: str) -> None:
+        """Print a chapter's numbered, underlined heading and its wrapped introduction."""
         heading = f"{number}. {title}"
         print(f"\n\n{heading}\n{'=' * len(heading)}\n{_filled(intro)}")
 
     def why(self, text: str) -> None:
+        """Print a stop's explanation as a wrapped bullet point."""
         print("\n" + _filled(text, "* ", "  "))
 
     def command(self, line: str, output: str) -> None:
+        """Print a command line after `$`, and its output, both indented."""
         print(textwrap.indent(f"$ {line}\n{output}".rstrip(), "  "))
 
     def statement(self, sql: str, who: str = "") -> None:
+        """Print an indented statement with its semicolon, after its user's name if there is one."""
         print(textwrap.indent(f"{who + ': ' if who else ''}{sql};", "  "))
 
     def plan(self, text: str) -> None:
+        """Print a query plan with `|` before each line."""
         print(textwrap.indent(text.rstrip(), "  | "))
 
     def rows(self, columns: Sequence[Column], rows: Sequence[Row], more: bool) -> None:
+        """Print rows as an indented table, followed by `...` if more were omitted."""
         print(textwrap.indent(table_text(columns, rows, None) + (" ...\n" if more else ""), "  "), end="")
 
     def outcome(self, text: str) -> None:
+        """Print a statement's outcome in parentheses, and flush the output."""
         print(f"  ({text})", flush=True)
 
 
@@ -101,11 +109,13 @@ class TerminalPage:
         self._console = Console(highlight=False)
 
     def title(self, text: str) -> None:
+        """Print the tour's title in bold."""
         from rich.text import Text
 
         self._console.print(Text(text, style="bold"))
 
     def chapter(self, number: int, title: str, intro: str) -> None:
+        """Print a chapter's introduction in a box, titled with its number and name."""
         from rich.panel import Panel
         from rich.text import Text
 
@@ -115,12 +125,14 @@ class TerminalPage:
         )
 
     def why(self, text: str) -> None:
+        """Print a stop's explanation in yellow, after a blank line."""
         from rich.text import Text
 
         self._console.print()
         self._console.print(Text(text, style="yellow"))
 
     def command(self, line: str, output: str) -> None:
+        """Print a command line in bold after `$`, and then its output."""
         from rich.text import Text
 
         self._console.print(
@@ -128,6 +140,7 @@ class TerminalPage:
         )
 
     def statement(self, sql: str, who: str = "") -> None:
+        """Print a statement with syntax highlighting, after its user's name if there is one."""
         from rich.syntax import Syntax
         from rich.text import Text
 
@@ -138,18 +151,21 @@ class TerminalPage:
         )
 
     def plan(self, text: str) -> None:
+        """Print a query plan dimmed and indented."""
         from rich.padding import Padding
         from rich.text import Text
 
         self._console.print(Padding(Text(text.rstrip(), style="dim"), (0, 0, 0, 2)))
 
     def rows(self, columns: Sequence[Column], rows: Sequence[Row], more: bool) -> None:
+        """Print rows as a table that fits the terminal, followed by `...` if more were omitted."""
         from rich.text import Text
 
         text = table_text(columns, rows, self._console.width)
         self._console.print(Text(text.rstrip("\n") + ("\n ..." if more else "")), soft_wrap=True)
 
     def outcome(self, text: str) -> None:
+        """Print a statement's outcome in green."""
         from rich.text import Text
 
         self._console.print(Text(text, style="green"))

@@ -75,6 +75,7 @@ def _show(stage: TourCluster, files: FlightFiles, shards: int, chosen: Collectio
 
 
 def _closing_message(path: Path | None) -> str:
+    """Return the tour's last message: how to restart the kept cluster, or that the cluster was removed."""
     if path is not None:
         folder = shlex.quote(str(path))
         return (
@@ -85,9 +86,11 @@ def _closing_message(path: Path | None) -> str:
 
 
 def _refuse(message: str) -> int:
+    """Print why the tour cannot start to standard error, and return the usage exit code."""
     print(coloured(f"ERROR: {message}", sys.stderr), file=sys.stderr)
     return exit_codes.USAGE
 
 
 def _is_interactive() -> bool:
+    """Return whether both standard input and standard output are terminals."""
     return sys.stdin.isatty() and sys.stdout.isatty()

@@ -118,6 +118,7 @@ class NodeGroups:
         return self._untroubled[0]
 
     def _is_untroubled(self, group: Group) -> bool:
+        """Return whether a group is bootstrapped, complete and reports no problem. Errors count as False."""
         with suppress(Error):
             guest = self._guest(group)
             return group.is_founded and ask_condition(guest).is_untroubled and guest.is_complete()
@@ -200,6 +201,7 @@ class NodeGroups:
         return [self._guest(group) for group in self._known.groups if group.is_founded]
 
     def _tick(self) -> None:
+        """In each group, abort the sessions that wait on a silent node which is no longer the primary."""
         with self._lock:
             guests = list(self._guests.values())
         for guest in guests:
@@ -226,6 +228,7 @@ class NodeGroups:
         return replace(client, user="", identity="", role="", node=self._me.name, protocol=protocol)
 
     def _state(self, group: Group) -> GroupState:
+        """Return a group's nodes, its primary and its live nodes, as its members report them."""
         members = self._guest(group).standing() if group.is_founded else ()
         present = {node_of_member(one.name) for one in members if one.is_present}
         primary = next((node_of_member(one.name) for one in members if one.is_primary), None)

@@ -87,7 +87,7 @@ class GroupMaintenance:
         self._repeating.close()
 
     def look(self) -> None:
-        """Run one round of maintenance if this node is the primary."""
+        """On the primary, form groups, balance primaries, share settings and drains, and drop replaced members."""
         if not self._home.is_primary():
             self._settings.clear()  # Another primary may change the settings meanwhile.
             self._drained.clear()

@@ -49,6 +49,7 @@ class StatusService:
         self._known = replica, duties
 
     def _answer(self, _: Peer, request: bytes) -> Iterable[bytes]:
+        """Yield the status of all members as JSON. Raises OperationalError (57P03) during startup."""
         if self._known is None:
             raise OperationalError("the remote node is still starting up", sqlstate="57P03", retryable=True)
         replica, duties = self._known

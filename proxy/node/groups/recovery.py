@@ -72,6 +72,7 @@ class GroupRecovery:
             session.close()
 
     def _settle(self, context: Context) -> None:
+        """Resolve abandoned prepared transactions in all groups, and periodically purge old commit decisions."""
         now_s = time.monotonic()
         is_eager = is_primary(context) and now_s < self._eager_until_s
         for one in self._recovering:
@@ -90,5 +91,6 @@ class GroupRecovery:
                 self._decisions = forget_decisions(sessions_of(context), groups, self._decisions)
 
     def _finish(self, context: Context) -> None:
+        """Finish interrupted DDL in the groups. Errors are ignored, since the next round retries."""
         with suppress(Error):  # A group that the DDL needs has no primary.
             finish(context)

@@ -52,6 +52,7 @@ def begin_spreading(store: Store, replicas: Mapping[str, int]) -> None:
 
 
 def _save_progress(store: Store, progress: _Progress) -> None:
+    """Write the placement's progress to the coordination store."""
     store.put(_KEY, json.dumps(asdict(progress)).encode())
 
 
@@ -83,6 +84,7 @@ class RestorePlacement:
             log.info("restored groups are not yet replicated to all their nodes: %s", error.message)
 
     def _spread(self, progress: _Progress) -> None:
+        """Rebalance the restored groups once new nodes are stable, or delete the record when placement is over."""
         zones, now_s = self._zones(), self._clock()
         if zones != self._seen[0]:
             self._seen = zones, now_s
@@ -98,11 +100,13 @@ class RestorePlacement:
             _save_progress(self._store, replace(progress, nodes=sorted(zones)))
 
     def _load_progress(self) -> _Progress | None:
+        """Read the progress from the coordination store, or return None if no placement is under way."""
         entry = None if self._is_over else self._store.get(_KEY, serializable=True)
         self._is_over = entry is None  # The record is only created when the cluster is bootstrapped.
         return None if entry is None else _Progress(**json.loads(entry.value))
 
     def _zones(self) -> dict[str, str]:
+        """Return the zone of each live, active node, by node name."""
         nodes = cluster_of(self._database.gateway).nodes()
         return {
             one.name: one.zone for one in nodes if one.is_present and one.state == MemberState.ACTIVE.value

@@ -47,7 +47,7 @@ class Supervisor:
         return 1 + len(self._processes)
 
     def wake(self) -> None:
-        """Act on `known` now."""
+        """Wake the background thread, so that it starts and stops processes to match `known` now."""
         self._repeating.wake()
 
     def close(self) -> None:

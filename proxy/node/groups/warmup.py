@@ -19,9 +19,9 @@ _WARMUP_STATEMENTS = (
 
 
 def warm_up(database: Database, *, allows_files: bool) -> None:
-    """Warm up the process that serves a group's `database`. Raises errors.Error.
+    """Run sample statements on a scratch database, so that a group's first client finds the process warm.
 
-    `allows_files` says whether its server will let SQL access files.
+    `database` is the group's. `allows_files` says whether its server will let SQL access files. Raises errors.Error.
     """
     if not allows_files:
         database.gateway.access.enable_file_restrictions()

@@ -78,7 +78,7 @@ class Connector:
     async def accept(
         self, sock: socket.socket, admit: Callable[[Hello], None], timeout_s: float
     ) -> Connected:
-        """Perform the handshake with a node that has connected. See `welcome` for `admit`. Raises errors.Error."""
+        """Perform the handshake with a node that has connected. Raises errors.Error, as `admit` does to reject it."""
 
         def check(hello: Hello) -> None:
             admit(hello)
@@ -153,6 +153,7 @@ async def _reach(address: Address) -> socket.socket:
 
 
 def _tune(sock: socket.socket) -> None:
+    """Make a socket non-blocking, disable Nagle's algorithm and enable TCP keepalive."""
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)

@@ -102,7 +102,7 @@ class Encryption:
 
 
 class BridgeEnd(asyncio.Protocol):
-    """An `BridgeEnd` is one side of the bridge. It forwards received data to the other side, with backpressure.
+    """A `BridgeEnd` is one side of the bridge. It forwards received data to the other side, with backpressure.
 
     `open_` is the set of all open ends. `other` is None for the network side, which starts first and waits for the
     local side.
@@ -171,10 +171,12 @@ def tls_failed(error: Exception) -> OperationalError:
 
 
 def _first_certificate(tls: NodeTls) -> bytes:
+    """Return this node's own certificate, the first in its PEM file, in DER format."""
     text = tls.certificate.read_text()
     begin, end = text.index(ssl.PEM_HEADER), text.index(ssl.PEM_FOOTER) + len(ssl.PEM_FOOTER)
     return ssl.PEM_cert_to_DER_cert(text[begin:end])
 
 
 def _fingerprint(certificate: bytes) -> bytes:
+    """Return the SHA-256 digest of a DER certificate."""
     return hashlib.sha256(certificate).digest()

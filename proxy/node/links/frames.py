@@ -99,6 +99,7 @@ def message_frames(payload: bytes, channel: int = 0, packer: Compressor | None =
 
 
 def _piece(body: bytes | memoryview, channel: int, flags: int, packer: Compressor | None) -> bytes:
+    """Encode one DATA frame, compressed if `packer` finds that worthwhile."""
     packed = packer.pack(body) if packer is not None else None
     if packed is not None:
         body, flags = packed, flags | _PACKED
@@ -132,6 +133,7 @@ class Assembler:
         return None if header.flags & _MORE else self._taken()
 
     def _taken(self) -> bytes:
+        """Return the reassembled message and reset the buffer, freeing it if it has grown large."""
         with memoryview(self._buffer) as view:
             message = bytes(view[: self._bytes])
         self._bytes = 0
@@ -178,6 +180,7 @@ class FrameReader:
 
 
 def _checksum(checked: bytes, body: bytes | memoryview) -> int:
+    """Return the CRC-32 of a frame's header fields and body."""
     return zlib.crc32(body, zlib.crc32(checked))
 
 

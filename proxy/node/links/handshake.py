@@ -139,7 +139,7 @@ class Handshake:
         return hello
 
     def proof(self) -> bytes:
-        """Return the body of this side's proof."""
+        """Return the HMAC with which this side proves that it knows the cluster secret."""
         return self._proof_of(is_dialer=self._is_dialer)
 
     def check(self, proof: bytes) -> None:
@@ -157,6 +157,7 @@ class Handshake:
             )
 
     def _compare(self, other: NodeIdentity) -> None:
+        """Raise OperationalError if the peer is this node, a copy of it, or a node of another cluster."""
         me = self._me
         if other.id == me.id:
             raise OperationalError(
@@ -173,6 +174,7 @@ class Handshake:
             )
 
     def _proof_of(self, *, is_dialer: bool) -> bytes:
+        """Return the dialer's or acceptor's HMAC of both greetings and the TLS binding, keyed by the secret."""
         dialer, acceptor = (self._said, self._heard) if self._is_dialer else (self._heard, self._said)
         proved = b"".join(
             (
@@ -186,6 +188,7 @@ class Handshake:
 
 
 def _text(fields: Any, name: str) -> str:
+    """Return a field of a greeting. Raises ValueError unless it is a short, printable string."""
     value = fields[name]
     if not isinstance(value, str) or len(value) > _TEXT_MAX or not value.isprintable():
         raise ValueError(name)
@@ -193,6 +196,7 @@ def _text(fields: Any, name: str) -> str:
 
 
 def _number(fields: Any, name: str) -> int:
+    """Return a field of a greeting. Raises ValueError unless it is a non-negative 31-bit integer."""
     value = fields[name]
     if type(value) is not int or not 0 <= value < 1 << 31:
         raise ValueError(name)

@@ -88,6 +88,7 @@ async def _read(sock: socket.socket, kind: Kind) -> bytes:
 
 
 async def _read_exactly(sock: socket.socket, count: int) -> bytes:
+    """Receive exactly `count` bytes. Raises ConnectionResetError if the peer closes first."""
     loop = asyncio.get_running_loop()
     pieces = b""
     while len(pieces) < count:

@@ -95,6 +95,7 @@ class PeerRegistry:
 
 
 def _conflict_error(what: str, known: NodeIdentity, node: NodeIdentity) -> OperationalError:
+    """Return the error (42710) for a node that claims another node's number or name."""
     return OperationalError(
         f"{what} belongs to another node",
         sqlstate="42710",

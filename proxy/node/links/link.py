@@ -117,18 +117,22 @@ class Link:
             pause_s = min(2 * pause_s, RETRY_S)
 
     async def _dial(self, purpose: Purpose) -> Wire:
+        """Open an authenticated connection to the peer, and return the `Wire` that sends on it."""
         connected = await self._connector.dial(self.address, purpose, "", self.number, _DIAL_TIMEOUT_S)
         return Wire(connected.socket, self._contact, self._waiting_bytes_max, _ignore, self._wire_lost)
 
     def _connected(self) -> None:
+        """Clear the link's failure, and log that it is up."""
         self.failure = None
         log.info("connected to %s at %s", self._describe(), self.address)
 
     def _wire_lost(self, reason: str) -> None:
+        """Wake `keep` with the reason why a connection was lost, so that it reconnects."""
         if not self._lost.done():
             self._lost.set_result(reason)
 
     def _failed(self, why: str) -> None:
+        """Record and log why the link is down and call `on_loss`, unless the reason is unchanged."""
         if why != self.failure:
             self.failure = why
             log.warning("no connection to %s: %s", self._describe(), why)

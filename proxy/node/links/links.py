@@ -336,6 +336,7 @@ class Links:
     # The methods below run on the event loop.
 
     def _run(self) -> None:
+        """Run the event loop in this thread until it is stopped, and then close it."""
         self._loop.run_forever()
         self._loop.close()
 
@@ -347,11 +348,13 @@ class Links:
         return task
 
     def _ended(self, task: asyncio.Task[None]) -> None:
+        """Forget a finished background task, and log its exception if it failed."""
         self._tasks.discard(task)
         if not task.cancelled() and (bug := task.exception()) is not None:
             log.error("node connection closed after an unexpected error", exc_info=bug)
 
     async def _end(self) -> None:
+        """Cancel all other tasks on the event loop, and close the connections to all peers."""
         tasks = asyncio.all_tasks() - {asyncio.current_task()}
         for task in tasks:
             task.cancel()
@@ -361,9 +364,11 @@ class Links:
         await self._connector.close()
 
     def _neighbour(self, number: int) -> _PeerConnections:
+        """Return the record of a peer's connections, creating it on first use."""
         return self._neighbours.setdefault(number, _PeerConnections())
 
     def _address(self, to: int | str) -> tuple[Address, int | None]:
+        """Resolve a node number or HOST:PORT to an address and the expected node number, None for HOST:PORT."""
         if isinstance(to, str):
             return Address.parse(to), None
         node = self._neighbours.get(to)
@@ -413,6 +418,7 @@ class Links:
             doing.cancel()
 
     def _admit(self, hello: Hello) -> None:
+        """Reject an incoming connection if this node has not joined yet, or the peer may not use the service."""
         if self.me.number == JOINING:
             raise OperationalError("this node has not joined a cluster yet", sqlstate="57P03", retryable=True)
         self._services.admit(hello)
@@ -425,6 +431,7 @@ class Links:
             node.contact.heard_at = time.monotonic()
 
     def _deliver(self, number: int, channel: int, payload: bytes) -> None:
+        """Pass a received message to its channel's handler, if there is one, and log any exception."""
         handler = self._handlers.get(channel)
         if handler is not None:
             try:
@@ -455,10 +462,12 @@ class Links:
 
 
 def _state(link: Link, contact: Contact) -> LinkState:
+    """Return a snapshot of a link's status, with its count of dropped messages."""
     return LinkState(link.number, str(link.address), link.is_connected, link.failure, contact.dropped)
 
 
 def _stopped() -> OperationalError:
+    """Return the error (57P01) for using the links while the node shuts down."""
     return OperationalError(
         "connections to other nodes are closed: this node is shutting down", sqlstate="57P01"
     )

@@ -74,11 +74,13 @@ class Listener:
             self._socket.close()
 
     def _on_handshake_done(self, sock: socket.socket, task: asyncio.Task[None]) -> None:
+        """Remove a handshake from the pending ones, and close its socket if the task never started."""
         del self._pending[task]
         if task.cancelled():  # The task never started, so it did not take over the socket.
             sock.close()
 
     async def _handshake(self, sock: socket.socket, host: str) -> None:
+        """Authenticate an accepted connection through `greet`, and log a rejection."""
         with suppress(asyncio.CancelledError):
             try:
                 await self._greet(sock)
@@ -86,6 +88,7 @@ class Listener:
                 self._log_rejection(host, error)
 
     def _log_rejection(self, host: str, error: Error) -> None:
+        """Log a rejected connection, at most once a minute for each host and reason."""
         now = time.monotonic()
         if now - self._logged.get((host, error.message), -_LOG_INTERVAL_S) < _LOG_INTERVAL_S:
             return

@@ -105,6 +105,7 @@ class Answer(Iterator[bytes]):
         self.close()
 
     def _next(self) -> bytes | None:
+        """Read the next message of the response, or return None at its end. Raises the peer's error."""
         with _translate_socket_errors():
             while True:
                 header, body = _read_frame(self._socket)
@@ -196,6 +197,7 @@ def _translate_socket_errors() -> Iterator[None]:
 
 
 def _read_frame(sock: socket.socket) -> tuple[Header, bytes]:
+    """Read one frame from a blocking socket, verify its checksum, and return its header and body."""
     header = Header.parse(_read_exactly(sock, HEADER_BYTES))
     body = _read_exactly(sock, header.body_bytes)
     header.check(body)
@@ -203,6 +205,7 @@ def _read_frame(sock: socket.socket) -> tuple[Header, bytes]:
 
 
 def _read_exactly(sock: socket.socket, count: int) -> bytes:
+    """Receive exactly `count` bytes. Raises ConnectionResetError if the peer closes first."""
     pieces: list[bytes] = []
     while count:
         piece = sock.recv(count)

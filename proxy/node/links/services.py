@@ -89,6 +89,7 @@ class Services:
 
 
 def _hand_over(sock: socket.socket, peer: Peer, handler: SocketHandler) -> None:
+    """Read a peer's argument and pass its socket to `handler`. Close the socket if either step fails."""
     try:
         argument = requests.read_argument(sock)
         sock.settimeout(None)

@@ -109,9 +109,11 @@ class Wire:
         self._on_lost(reason)
 
     def _send_frame(self, data: bytes) -> None:
+        """Send or queue an encoded control frame, such as a ping. It is dropped if the queue is full."""
         self._send(len(data), iter((data,)))
 
     def _send(self, size: int, frames: Iterator[bytes]) -> bool:
+        """Queue a message's frames, writing a short one at once. Return False if the wire is closed or full."""
         is_short = size <= SHORT_BYTES
         size += _MESSAGE_COST_BYTES
         with self._lock:
@@ -126,6 +128,7 @@ class Wire:
         return True
 
     def _in_loop(self, call: Callable[[], None]) -> None:
+        """Schedule a call on the event loop from any thread. It is dropped if the loop has ended."""
         with suppress(RuntimeError):  # The event loop may end at this moment, and the connection with it.
             self._loop.call_soon_threadsafe(call)
 
@@ -164,10 +167,12 @@ class Wire:
         return memoryview(gathered[0] if len(gathered) == 1 else b"".join(gathered))
 
     def _watch(self) -> None:
+        """Have the event loop call `_writable` when the socket can accept more data."""
         if not self._closed:
             self._loop.add_writer(self._socket, self._writable)
 
     def _writable(self) -> None:
+        """Send the next queued batch, and stop watching the socket once the queue is empty."""
         with self._lock:
             if not self._write():
                 return
@@ -176,6 +181,7 @@ class Wire:
             self._loop.remove_writer(self._socket)
 
     def _readable(self) -> None:
+        """Receive from the socket and handle each complete frame. Close the wire on EOF or an error."""
         try:
             count = self._socket.recv_into(self._reader.space)
         except BlockingIOError:
@@ -194,6 +200,7 @@ class Wire:
             self.close(error.message)
 
     def _take(self, header: Header, body: memoryview) -> None:
+        """Handle a received frame: deliver a completed message or answer a ping. Raises OperationalError (08P01)."""
         if header.kind is Kind.DATA:
             message = self._assembler.add(header, body)
             if message is not None:
@@ -205,4 +212,5 @@ class Wire:
 
 
 def _reason(error: OSError) -> str:
+    """Return the operating system's text for a socket error."""
     return error.strerror or str(error)

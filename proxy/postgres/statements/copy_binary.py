@@ -153,6 +153,7 @@ class BinaryReader:
         return pa.array([self._text(value, row, index) for row, value in enumerate(raw)], pa.string())
 
     def _numbers(self, raw: Sequence[bytes | None], index: int, kind: str, width: int) -> pa.Array:
+        """Convert a column of big-endian numbers to an Arrow array. Raises DataError for a wrong width."""
         import numpy as np
         import pyarrow as pa
 
@@ -165,6 +166,7 @@ class BinaryReader:
         return pa.array(data.astype(data.dtype.newbyteorder("=")), mask=missing)
 
     def _text(self, raw: bytes | None, row: int, index: int) -> str | None:
+        """Convert one binary value to text that DuckDB can cast, or None for NULL. Raises DataError."""
         if raw is None:
             return None
         try:
@@ -180,9 +182,11 @@ class BinaryReader:
         )
 
     def _format_error(self, message: str, *, column: str | None = None, sqlstate: str = "22P04") -> DataError:
+        """Return the error for malformed binary COPY data, naming the table and the current row."""
         return bad_line(self._table, self._row, message, column=column, sqlstate=sqlstate)
 
     def _batch(self, rows: list[list[bytes | None]]) -> pa.RecordBatch:
+        """Convert rows of raw binary values to an Arrow batch, with an extra column of row numbers."""
         import pyarrow as pa
 
         self._first_row = self._row - len(rows) + 1
@@ -193,6 +197,7 @@ class BinaryReader:
 
 
 def _decoded(raw: bytes, oid: int) -> Any:
+    """Decode a binary COPY value of the PostgreSQL type `oid` to a Python value. Raises errors.Error."""
     if oid != NUMERIC:
         return decode(raw, oid, 1)
     try:

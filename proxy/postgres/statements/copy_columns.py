@@ -72,6 +72,7 @@ class Target:
         return value if bound is None or not bound.length else bound.cut(value)
 
     def _converted(self, name: str) -> str:
+        """Return SQL that casts the spool column `name` to the target type, accepting PostgreSQL's spellings."""
         kind = self.column.type
         if kind in ("VARCHAR", "BLOB"):
             return name
@@ -124,6 +125,7 @@ class Target:
         return bad_line(self.table, line, message, column=self.column.name, sqlstate=state)
 
     def _whole_numbers(self, texts: pa.Array, lines: pa.Array) -> pa.Array:
+        """Return the texts unchanged if all are integers. Raises DataError with the line of one that is not."""
         import pyarrow as pa
         import pyarrow.compute as compute
 
@@ -140,6 +142,7 @@ class Target:
     def _each(
         self, texts: pa.Array, lines: pa.Array, convert: Callable[[str], Any], kind: pa.DataType
     ) -> pa.Array:
+        """Apply `convert` to each non-NULL text and return an Arrow array. Raises DataError with the failing line."""
         import pyarrow as pa
 
         converted: list[Any] = []
@@ -196,6 +199,7 @@ def is_array(kind: str) -> bool:
 
 
 def _is_nested(kind: str) -> bool:
+    """Return whether a DuckDB type is a list, array, struct, map or union."""
     return is_array(kind) or kind.startswith(("STRUCT", "MAP", "UNION"))
 
 
@@ -213,11 +217,13 @@ def _unhexed(texts: str, dimensions: int) -> str:
 
 
 def _bytes(text: str) -> bytes:
+    """Decode a bytea value from PostgreSQL's text format. Raises DataError."""
     value: bytes = decode(text.encode(), BYTEA, 0)
     return value
 
 
 def _checked_bits(text: str) -> str:
+    """Return `text` unchanged if it is a valid bit string. Raises DataError otherwise."""
     decode(text.encode(), VARBIT, 0)
     return text
 

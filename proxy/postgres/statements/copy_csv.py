@@ -224,5 +224,6 @@ def _without_nulls(batch: pa.RecordBatch, *, is_everywhere: bool) -> tuple[pa.Re
 
 
 def _flags(names: Sequence[str], columns: Sequence[str]) -> list[bool]:
+    """Return, for each column, whether a FORCE option's list names it or is `*`."""
     folded = {name.lower() for name in names}
     return [ALL_COLUMNS in folded or column in folded for column in columns]

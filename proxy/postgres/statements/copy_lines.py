@@ -120,6 +120,7 @@ class LineReader:
         return bad_line(self._table, line, message, column=column, sqlstate=sqlstate)
 
     def _recoded(self, data: bytes, *, last: bool) -> bytes:
+        """Transcode a chunk of input from the COPY's encoding to UTF-8. Raises DataError (22021)."""
         if self._decoder is None:
             return data
         try:
@@ -229,6 +230,7 @@ class LineReader:
         return np.arange(first, first + count)
 
     def _has_one_newline(self, block: bytes) -> bool:
+        """Return whether all line breaks in the block are of the kind that the first line has, LF or CRLF."""
         if self._newline == b"\n":
             return b"\r" not in block
         pairs = block.count(b"\r\n")
@@ -255,6 +257,7 @@ class LineReader:
         return _batch(names, [pa.array(column, pa.string()) for column in columns], lines)
 
     def _check_count(self, fields: Sequence[object]) -> None:
+        """Raise DataError if a record has fewer or more fields than the COPY has columns."""
         if len(fields) < len(self._columns):
             missing = self._columns[len(fields)]
             raise self.error(self._line, f'missing data for column "{missing}"')
@@ -262,6 +265,7 @@ class LineReader:
             raise self.error(self._line, "extra data after last expected column")
 
     def _text(self, value: bytes, index: int) -> str:
+        """Decode a field as UTF-8. Raises DataError (22021) for invalid bytes or a NUL."""
         column = self._columns[index] if index < len(self._columns) else None
         try:
             text = value.decode()
@@ -313,6 +317,7 @@ def read_arrow(
 
 
 def _has_blank(texts: pa.Array) -> bool:
+    """Return whether an Arrow string array contains a NULL or an empty string."""
     import numpy as np
 
     ends = np.frombuffer(texts.buffers()[1], np.int32, len(texts) + 1, 4 * texts.offset)
@@ -322,6 +327,7 @@ def _has_blank(texts: pa.Array) -> bool:
 def _batch(
     names: Sequence[str], arrays: Sequence[pa.Array], lines: Sequence[int] | pa.Array
 ) -> pa.RecordBatch:
+    """Build an Arrow batch from the columns, with the rows' line numbers as its last column."""
     import numpy as np
     import pyarrow as pa
 

@@ -134,6 +134,7 @@ class CopyIn(Statement):
         self._reader = self._spool = None
 
     def _read(self, data: bytes, *, last: bool) -> None:
+        """Parse a chunk, validate the rows that it completes and spool them. After `abort`, do nothing."""
         if self._reader is None or self._spool is None:
             return
         try:
@@ -187,6 +188,7 @@ class CopyIn(Statement):
         return f"SELECT {names} FROM {quote_identifier(INPUT_ROWS)}", rows
 
     def _insert(self, rows: str) -> str:
+        """Return the SQL that inserts `rows`, a query or VALUES list, into the COPY's table and columns."""
         names = ", ".join(quote_identifier(column.name) for column in self.columns)
         table = ".".join(map(quote_identifier, engine_name_of(self._state, self._text.name)))
         return f"INSERT INTO {table} ({names}) {rows}"
@@ -265,12 +267,14 @@ class CopyOut(Statement):
         yield writer.end()
 
     def _started(self) -> Result:
+        """Return the result of the COPY's query, starting the query if it is not running."""
         if self._result is None:
             self._result = self._state.run(self._query(), arrow=takes_arrow)
             self.count = 0
         return self._result
 
     def _query(self) -> str:
+        """Return the SQL whose rows are copied out: the client's query, or a SELECT of the table's columns."""
         text = self._text
         if text.query is not None:
             return text.query

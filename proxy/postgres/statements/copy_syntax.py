@@ -75,6 +75,7 @@ class _ParsedOptions:
     values: dict[str, Any] = field(default_factory=dict)
 
     def put(self, name: str, value: Any, words: Words) -> None:
+        """Record an option's value. Raises ProgrammingError (42601) if the option was already given."""
         if name in self.values:
             raise ProgrammingError(
                 "conflicting or redundant options", sqlstate="42601", position=words.position, hint=_USAGE
@@ -127,6 +128,7 @@ def parse_copy(sql: str) -> CopyText | None:
 
 
 def _string(words: Words) -> str:
+    """Consume a string literal and return its value, resolving E'…' escapes. Raises ProgrammingError."""
     lexeme = words.next
     if lexeme is None or lexeme.kind is not Kind.STRING:
         raise words.error()
@@ -143,6 +145,7 @@ def _string(words: Words) -> str:
 
 
 def _new_options(words: Words, given: _ParsedOptions) -> None:
+    """Parse COPY's parenthesized option list, such as `(FORMAT csv, HEADER)`, into `given`."""
     words.expect("(")
     while True:
         name = words.name().lower()
@@ -164,6 +167,7 @@ def _new_options(words: Words, given: _ParsedOptions) -> None:
 
 
 def _old_options(words: Words, given: _ParsedOptions) -> None:
+    """Parse COPY's legacy options without parentheses, such as `CSV HEADER`, into `given`."""
     while word := words.take_one(
         "BINARY",
         "CSV",
@@ -194,6 +198,7 @@ def _old_options(words: Words, given: _ParsedOptions) -> None:
 
 
 def _bare_names(words: Words) -> tuple[str, ...]:
+    """Parse `*` or a comma-separated list of column names without parentheses."""
     if words.take("*"):
         return (ALL_COLUMNS,)
     names = [words.name()]
@@ -250,6 +255,7 @@ def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
 
 
 def _header(value: Any, *, is_in: bool) -> str:
+    """Normalize the HEADER option to "on", "match", or "" for off. Raises ProgrammingError."""
     if value is None:
         return "on"
     if str(value).lower() == "match":
@@ -260,12 +266,14 @@ def _header(value: Any, *, is_in: bool) -> str:
 
 
 def _count(name: str, value: Any) -> int:
+    """Return an option's argument as a number of lines. Raises ProgrammingError (22023) if it is not one."""
     if not (isinstance(value, str) and value.isdecimal()):
         raise ProgrammingError(f'argument to option "{name}" must be a number of lines', sqlstate="22023")
     return int(value)
 
 
 def _columns(name: str, value: Any) -> tuple[str, ...]:
+    """Return an option's argument if it is a list of column names. Raises ProgrammingError (22023) if not."""
     if not isinstance(value, tuple):
         raise ProgrammingError(
             f'argument to option "{name}" must be a list of column names', sqlstate="22023"

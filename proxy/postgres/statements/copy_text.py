@@ -58,12 +58,14 @@ class TextReader(LineReader):
             yield self._fields(line), 1 + line.count(b"\n")
 
     def _check_newline(self, block: bytes, position: int) -> None:
+        """Raise DataError if the line break at `position` is not of the kind that the first line has."""
         if not block.startswith(self._newline, position):
             is_return = block.startswith(b"\r", position)
             what, escape = ("carriage return", "\\r") if is_return else ("newline", "\\n")
             raise self.error(self._line + 1, f'literal {what} found in data: use "{escape}" instead')
 
     def _fields(self, line: bytes) -> list[Field]:
+        """Split a line at unescaped delimiters, and return each unescaped value with whether it is NULL."""
         fields: list[Field] = []
         position = 0
         while True:
@@ -108,6 +110,7 @@ def unescape(raw: bytes) -> bytes:
 
 
 def _resolved(found: re.Match[bytes]) -> bytes:
+    """Return the byte that a matched backslash escape stands for, or no bytes for a trailing backslash."""
     in_hexadecimal, in_octal, character = found.groups()
     if character is not None:
         return _CONTROLS.get(character, character)

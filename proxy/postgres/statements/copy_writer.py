@@ -85,6 +85,7 @@ class RowWriter:
         raise NotImplementedError
 
     def _messages(self, columns: list[Texts]) -> bytes:
+        """Join encoded columns into one CopyData message per row, with any signature before the first row."""
         rows = self.joined(columns)
         if self._codec != "utf-8":
             rows = _transcode(rows, self._codec)

@@ -390,6 +390,7 @@ def _name(words: Words) -> str:
 
 
 def _only_forward() -> ProgrammingError:
+    """Return the error (55000) for an attempt to move a cursor backward."""
     return ProgrammingError(
         "cursor can only scan forward",
         sqlstate="55000",

@@ -51,7 +51,7 @@ def find_transaction(state: ClientState, sql: str, *, is_implicit: bool) -> Stat
 
 @cached_by_text
 def _first_words(sql: str) -> tuple[str, bool, bool]:
-    """Return the verb, whether TO follows it, and whether nothing follows it."""
+    """Return a transaction statement's first keyword, whether TO follows it, and whether nothing does."""
     words = Words(sql, "")
     verb = words.name().upper()
     words.take_one("TRANSACTION", "WORK")
@@ -129,11 +129,13 @@ def drop_temporary(state: ClientState) -> None:
 
 
 def _deallocate(state: ClientState, name: str) -> None:
+    """Drop one protocol-level prepared statement. Raises OperationalError (25P02) in a failed transaction."""
     state.check_usable()
     state.statements.pop(name, None)
 
 
 def _discard_all(state: ClientState) -> None:
+    """Run DISCARD ALL: reset cursors, prepared statements, settings, temporary tables and advisory locks."""
     state.check_usable()
     if state.in_transaction:
         raise ProgrammingError("DISCARD ALL cannot run inside a transaction block", sqlstate="25001")

@@ -139,18 +139,21 @@ def parse_array_binary(data: bytes) -> tuple[int, list[Any]]:
 
 
 def _nested_text(value: Sequence[Any], element: Callable[[Any], bytes], dimensions: int) -> bytes:
+    """Encode nested lists as a PostgreSQL array literal, with one level of braces per dimension."""
     if dimensions > 1:
         return b"{%b}" % b",".join(_nested_text(row, element, dimensions - 1) for row in value)
     return b"{%b}" % b",".join(b"NULL" if item is None else _quoted(element(item)) for item in value)
 
 
 def _quoted(text: bytes) -> bytes:
+    """Return an array element's text, quoted and escaped if it is empty, "NULL" or has special characters."""
     if _PLAIN.fullmatch(text) and text.upper() != b"NULL":
         return text
     return b'"%b"' % _SPECIAL.sub(rb"\\\1", text)
 
 
 def _flat(value: Sequence[Any], dimensions: int) -> Iterator[Any]:
+    """Yield the elements of a multidimensional array in row-major order."""
     if dimensions == 1:
         yield from value
     else:
@@ -159,6 +162,7 @@ def _flat(value: Sequence[Any], dimensions: int) -> Iterator[Any]:
 
 
 def _item(data: bytes, at: int) -> tuple[bytes | None, int]:
+    """Parse the array element at offset `at`. Return it unescaped, or None for NULL, and the offset after it."""
     found = _ITEM.match(data, at)
     if found is None:
         raise ValueError("unterminated quoted string")
@@ -182,4 +186,5 @@ def _check_rectangular(value: list[Any]) -> None:
 
 
 def _depth(value: Any) -> int:
+    """Return how deeply lists nest along their first elements: 0 for a scalar or an empty list."""
     return 1 + _depth(value[0]) if isinstance(value, list) and value else 0

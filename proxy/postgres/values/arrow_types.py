@@ -26,6 +26,7 @@ def arrow_types(columns: Sequence[Column]) -> Sequence[str] | None:
 
 
 def _arrow_type(kind: str) -> str | None:
+    """Return the type to cast to for an exact Arrow export, "" if no cast is needed, or None if none helps."""
     if kind == "VARIANT":
         return "JSON"
     if _VARIANT_INSIDE.search(kind):

@@ -77,6 +77,7 @@ def valid_of(array: pa.Array) -> npt.NDArray[np.bool_]:
 
 
 def _of_buffers(offsets: npt.NDArray[np.int64], data: Any) -> Texts:
+    """Wrap offsets and data in an Arrow binary array without nulls, copying nothing."""
     buffers = [None, pa.py_buffer(offsets), pa.py_buffer(data)]
     return pa.LargeBinaryArray.from_buffers(pa.large_binary(), len(offsets) - 1, buffers)
 
@@ -87,6 +88,7 @@ def _with_nulls(made: Texts, array: pa.Array) -> Texts:
 
 
 def _one_by_one(array: pa.Array, kind: str, encoder: Encoder) -> Texts:
+    """Encode a column by calling `encoder` on each value in Python, keeping NULLs. This is the slow path."""
     values = values_of(array, kind)
     made = texts_of([b"" if value is None else encoder(value) for value in values])
     if not kinds.is_union(array.type):
@@ -136,6 +138,7 @@ def _fast_text(array: pa.Array, kind: str) -> pa.Array | None:
 
 
 def _timestamp_texts(array: pa.Array) -> pa.Array:
+    """Format a timestamp column as PostgreSQL's text, in local time with a UTC offset if it has a zone."""
     if array.type.tz is None:
         text = pc.cast(array, pa.large_string())
         return text if array.type.unit == "s" else _without_zeros(_to_microseconds(text, array))
@@ -158,6 +161,7 @@ def _to_microseconds(text: pa.Array, array: pa.Array) -> pa.Array:
 
 
 def _without_zeros(text: pa.Array) -> pa.Array:
+    """Strip trailing zeros, and then a bare decimal point, from each text's fractional seconds."""
     return pc.ascii_rtrim(pc.ascii_rtrim(text, characters="0"), characters=".") if len(text) else text
 
 
@@ -204,6 +208,7 @@ _INTEGERS = {
 
 
 def _is_within(array: pa.Array, low: int, high: int) -> bool:
+    """Return whether all non-NULL values of a column are between `low` and `high`, inclusive."""
     found = pc.min_max(array)
     lowest, highest = found["min"].as_py(), found["max"].as_py()
     return lowest is None or (lowest >= low and highest <= high)
@@ -233,16 +238,19 @@ def values_of(array: pa.Array, kind: str) -> list[Any]:
 
 
 def _plain(array: pa.Array) -> list[Any]:
+    """Convert an Arrow column to a Python list, using the raw storage values of an extension type."""
     values: list[Any] = (array.storage if isinstance(array, pa.ExtensionArray) else array).to_pylist()
     return values
 
 
 def _of_dates(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow date column to a list of days since 1970."""
     values: list[Any] = pc.cast(array, pa.int32()).to_pylist()
     return values
 
 
 def _of_timestamps(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow timestamp column to microseconds since 1970, or to local time text if it has a zone."""
     zone = None if array.type.tz is None else _string_to_tzinfo(array.type.tz)
     unit = array.type.unit
     numbers = array.view(pa.int64()).to_pylist()
@@ -254,12 +262,14 @@ def _of_timestamps(array: pa.Array, _: str) -> list[Any]:
 
 
 def _in_micros(number: int, unit: str) -> int:
+    """Convert a timestamp from an Arrow time unit to microseconds, preserving infinity."""
     if abs(number) == temporal.INFINITE_US:
         return number
     return number * 1_000_000 // _PER_SECOND[unit]
 
 
 def _of_times(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow time column to a list of microseconds since midnight."""
     numbers: list[Any] = pc.cast(array, pa.int64()).to_pylist()
     if array.type.unit != "ns":
         return numbers
@@ -267,12 +277,14 @@ def _of_times(array: pa.Array, _: str) -> list[Any]:
 
 
 def _of_intervals(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow interval column to a list of (months, days, microseconds)."""
     return [
         None if one is None else (one.months, one.days, one.nanoseconds // 1000) for one in array.to_pylist()
     ]
 
 
 def _of_hugeints(array: pa.Array, kind: str) -> list[Any]:
+    """Convert an Arrow decimal column to exact integers if it is HUGEINT or UHUGEINT, or else to Decimals."""
     if kind not in ("HUGEINT", "UHUGEINT"):
         return _plain(array)
     # Arrow types these as 38-digit decimals, but they may have 39 digits.
@@ -284,6 +296,7 @@ def _of_hugeints(array: pa.Array, kind: str) -> list[Any]:
 
 
 def _of_lists(array: pa.Array, kind: str) -> list[Any]:
+    """Convert an Arrow list column to Python lists, converting the elements recursively."""
     items = iter(values_of(array.flatten(), kind.rpartition("[")[0]))
     return [
         None if length is None else [next(items) for _ in range(length)]
@@ -292,11 +305,13 @@ def _of_lists(array: pa.Array, kind: str) -> list[Any]:
 
 
 def _of_unions(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow union column to the JSON-ready value of each row's active member."""
     members = [_for_json(array.field(index)) for index in range(array.type.num_fields)]
     return [members[code][at] for at, code in enumerate(array.type_codes.to_pylist())]
 
 
 def _of_structs(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow struct column to dicts of JSON-ready field values."""
     fields = [(field.name, _for_json(array.field(index))) for index, field in enumerate(array.type)]
     return [
         {name: values[at] for name, values in fields} if is_valid else None
@@ -305,6 +320,7 @@ def _of_structs(array: pa.Array, _: str) -> list[Any]:
 
 
 def _of_maps(array: pa.Array, _: str) -> list[Any]:
+    """Convert an Arrow map column to one list of JSON-ready key and value pairs per row."""
     offsets = array.offsets.to_pylist()
     first = offsets[0] if offsets else 0
     count = (offsets[-1] if offsets else 0) - first
@@ -337,6 +353,7 @@ def _for_json(array: pa.Array) -> list[Any]:
 
 
 def _bignum(data: bytes) -> int:
+    """Decode DuckDB's storage format of a BIGNUM to a Python integer."""
     positive = data[0] >= 0x80
     digits = data[3:] if positive else bytes(0xFF - byte for byte in data[3:])
     value = int.from_bytes(digits, "big")
@@ -344,6 +361,7 @@ def _bignum(data: bytes) -> int:
 
 
 def _bits(data: bytes) -> str:
+    """Decode DuckDB's storage format of a BIT value to a string of 0s and 1s, without its padding."""
     return "".join(f"{byte:08b}" for byte in data[1:])[data[0] :]
 
 

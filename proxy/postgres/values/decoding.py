@@ -82,6 +82,7 @@ def decode(value: bytes, oid: int, code: int) -> Any:
 
 
 def _scalar(value: bytes, oid: int, code: int) -> Any:
+    """Decode a non-array parameter by its type OID and format. A type without a decoder gives a string."""
     if code:
         return _BINARY.get(oid, _text)(value)
     reader = _TEXT.get(oid)
@@ -90,6 +91,7 @@ def _scalar(value: bytes, oid: int, code: int) -> Any:
 
 
 def _array(value: bytes, element: int, code: int) -> Any:
+    """Decode a text or binary array parameter to nested lists of decoded elements."""
     if code:
         inner, items = parse_array_binary(value)
         # An unknown OID is an enum, with text labels.
@@ -102,6 +104,7 @@ def _array(value: bytes, element: int, code: int) -> Any:
 
 
 def _deep(items: list[Any], read: Callable[[bytes], Any]) -> list[Any]:
+    """Return nested lists with `read` applied to every non-NULL element."""
     return [
         None if item is None else _deep(item, read) if isinstance(item, list) else read(item)
         for item in items
@@ -129,6 +132,7 @@ def _bound(value: Any) -> Any:
 
 
 def _flat(items: list[Any]) -> Iterator[Any]:
+    """Yield the elements of nested lists, depth first."""
     for item in items:
         if isinstance(item, list):
             yield from _flat(item)
@@ -137,6 +141,7 @@ def _flat(items: list[Any]) -> Iterator[Any]:
 
 
 def _texts(items: list[Any]) -> list[Any]:
+    """Return nested lists with every non-NULL element converted to a string, for DuckDB to cast."""
     return [
         None
         if item is None
@@ -150,6 +155,7 @@ def _texts(items: list[Any]) -> list[Any]:
 
 
 def _depth(items: list[Any]) -> int:
+    """Return the number of dimensions of nested lists, judged by their first elements."""
     return 1 + (_depth(items[0]) if items and isinstance(items[0], list) else 0)
 
 
@@ -157,6 +163,7 @@ def _depth(items: list[Any]) -> int:
 
 
 def _integer(value: int, oid: int) -> int:
+    """Return `value` if it is in the range of the integer type `oid`. Raises DataError (22003) otherwise."""
     low, high = _RANGES[oid]
     if not low <= value <= high:
         name = _name(oid)
@@ -165,6 +172,10 @@ def _integer(value: int, oid: int) -> int:
 
 
 def _numeric(value: Decimal) -> Decimal | float | _Typed:
+    """Convert a numeric to a value that DuckDB can bind. Raises DataError (22003) for too many digits.
+
+    NaN and infinity become floats, and an integer too large for DECIMAL becomes HUGEINT, UHUGEINT or BIGNUM.
+    """
     if not value.is_finite():
         return float(value)
     _, digits, exponent = value.as_tuple()
@@ -195,22 +206,26 @@ def _json(text: str) -> str | _Typed:
 
 
 def _date(days: int) -> Any:
+    """Convert days since 1970 to a date, or to typed DuckDB text if it is out of Python's range."""
     known = temporal.date_of(days)
     return _Typed(_to_duckdb_era(temporal.date_text(days)), "DATE") if known is None else known
 
 
 def _timestamp(micros: int) -> Any:
+    """Convert microseconds since 1970 to a naive datetime, or to typed text if out of Python's range."""
     known = temporal.datetime_of(micros)
     return _Typed(_to_duckdb_era(temporal.timestamp_text(micros)), "TIMESTAMP") if known is None else known
 
 
 def _timestamptz(micros: int) -> Any:
+    """Convert microseconds since 1970 to a UTC datetime, or to typed text if out of Python's range."""
     known = temporal.datetime_of(micros, UTC)
     text = temporal.timestamp_text(micros, "+00")
     return _Typed(_to_duckdb_era(text), "TIMESTAMP WITH TIME ZONE") if known is None else known
 
 
 def _time(micros: int) -> Any:
+    """Convert microseconds since midnight to a time, or to typed text for 24:00:00. Raises ValueError."""
     if not 0 <= micros <= temporal.DAY_US:
         raise ValueError("time value is out of range")
     if micros == temporal.DAY_US:
@@ -219,12 +234,14 @@ def _time(micros: int) -> Any:
 
 
 def _timetz(micros: int, offset: int) -> Any:
+    """Convert microseconds since midnight and a UTC offset in seconds to DuckDB text typed as TIMETZ."""
     _time(micros)
     # DuckDB's client rejects a Python time with a negative UTC offset.
     return _Typed(temporal.time_text(micros) + temporal.offset_text(offset), "TIME WITH TIME ZONE")
 
 
 def _interval(value: temporal.Interval) -> Any:
+    """Convert (months, days, microseconds) to DuckDB text typed as INTERVAL."""
     # A Python timedelta would lose the months and change the number of days.
     months, days, micros = value
     return _Typed(f"{months} months {days} days {micros} microseconds", "INTERVAL")
@@ -242,6 +259,7 @@ def _to_duckdb_era(text: str) -> str:
 
 
 def _text(value: bytes) -> str:
+    """Decode a parameter as UTF-8. Raises DataError (22021) for invalid bytes or a NUL."""
     if b"\0" in value:
         raise DataError('invalid byte sequence for encoding "UTF8": 0x00', sqlstate="22021")
     try:
@@ -253,6 +271,7 @@ def _text(value: bytes) -> str:
 
 
 def _text_bool(text: str) -> bool:
+    """Parse a boolean: true, yes, on, 1, their opposites, or a unique prefix. Raises ValueError."""
     word = text.strip().lower()
     if word and word not in ("o",):
         if any(full.startswith(word) for full in _TRUE):
@@ -263,6 +282,7 @@ def _text_bool(text: str) -> bool:
 
 
 def _text_integer(text: str, oid: int) -> int:
+    """Parse a decimal integer and check the range of its type. Raises ValueError, DataError (22003)."""
     text = text.strip()
     if not _INTEGER.fullmatch(text):
         raise ValueError
@@ -270,6 +290,7 @@ def _text_integer(text: str, oid: int) -> int:
 
 
 def _text_float(text: str) -> float:
+    """Parse a float, which may be NaN or infinite. Raises ValueError, or DataError (22003) on overflow."""
     text = text.strip()
     if not _FLOAT.fullmatch(text):
         raise ValueError
@@ -280,6 +301,7 @@ def _text_float(text: str) -> float:
 
 
 def _text_numeric(text: str) -> Decimal | float | _Typed:
+    """Parse the text of a numeric parameter to a value that DuckDB can bind, normally a Decimal."""
     text = text.strip()
     if not _NUMERIC.fullmatch(text):
         raise ValueError
@@ -287,6 +309,7 @@ def _text_numeric(text: str) -> Decimal | float | _Typed:
 
 
 def _text_date(text: str) -> Any:
+    """Parse the text of a date parameter. A timestamp is accepted, and its time is dropped."""
     days = temporal.parse_date(text)
     if days is None:
         found = _parsed(temporal.parse_timestamp(text), "date", text)
@@ -295,6 +318,7 @@ def _text_date(text: str) -> Any:
 
 
 def _text_timestamp(text: str) -> Any:
+    """Parse a timestamp parameter, ignoring any UTC offset. Sub-microsecond digits make it TIMESTAMP_NS."""
     if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIMESTAMP_NS")
     # The offset is ignored, as in PostgreSQL.
@@ -302,6 +326,7 @@ def _text_timestamp(text: str) -> Any:
 
 
 def _text_timestamptz(text: str) -> Any:
+    """Parse a timestamptz parameter to a UTC datetime, or to a naive one if it has no offset."""
     clock, offset = _parsed(temporal.parse_timestamp(text), "timestamp with time zone", text)
     if offset is None:
         return _timestamp(clock)  # DuckDB interprets it in the session's time zone.
@@ -309,33 +334,39 @@ def _text_timestamptz(text: str) -> Any:
 
 
 def _text_time(text: str) -> Any:
+    """Parse a time parameter, ignoring any UTC offset. Sub-microsecond digits make it TIME_NS."""
     if _SUB_MICROSECOND.search(text):
         return _Typed(text, "TIME_NS")
     return _time(_parsed(temporal.parse_time(text), "time", text)[0])
 
 
 def _text_timetz(text: str) -> Any:
+    """Parse a timetz parameter. Text without a UTC offset gives a plain time."""
     micros, offset = _parsed(temporal.parse_time(text), "time with time zone", text)
     return _time(micros) if offset is None else _timetz(micros, offset)
 
 
 def _text_interval(text: str) -> Any:
+    """Parse an interval parameter in PostgreSQL's or ISO 8601 style to a typed DuckDB value."""
     return _interval(_parsed(temporal.parse_interval(text), "interval", text))
 
 
 def _parsed(found: _T | None, name: str, text: str) -> _T:
+    """Return the result of a date or time parser, or raise DataError (22007) if it is None."""
     if found is None:
         raise DataError(f'invalid input syntax for type {name}: "{text}"', sqlstate="22007")
     return found
 
 
 def _text_bit(text: str) -> Any:
+    """Parse a string of 0s and 1s to a DuckDB BIT value. Raises ValueError for other characters."""
     if not _BITS.fullmatch(text):
         raise ValueError
     return _bits(text)
 
 
 def _bits(text: str) -> Any:
+    """Tag a string of 0s and 1s as a DuckDB BIT value. Raises DataError (22026) if it is empty."""
     if not text:
         raise DataError("empty bit strings are not supported", sqlstate="22026", hint="Use NULL instead.")
     return _Typed(text, "BIT")
@@ -345,17 +376,20 @@ def _bits(text: str) -> Any:
 
 
 def _binary_bool(data: bytes) -> bool:
+    """Decode a one-byte boolean, which is true unless zero. Raises ValueError for another length."""
     if len(data) != 1:
         raise ValueError("a boolean must be one byte")
     return data != b"\0"
 
 
 def _packed(layout: str) -> Callable[[bytes], Any]:
+    """Return a function that unpacks one binary number of the `struct` format `layout`."""
     unpack = struct.Struct(layout).unpack
     return lambda data: unpack(data)[0]
 
 
 def _binary_date(data: bytes) -> Any:
+    """Decode a binary date parameter, which counts days since 2000 and may be infinite."""
     (days,) = struct.unpack("!i", data)
     if days in (temporal.INFINITE_DAYS, -(1 << 31)):
         return _date(temporal.INFINITE_DAYS if days > 0 else -temporal.INFINITE_DAYS)
@@ -363,6 +397,7 @@ def _binary_date(data: bytes) -> Any:
 
 
 def _binary_micros(data: bytes) -> int:
+    """Decode a binary timestamp to microseconds since 1970, preserving infinity."""
     (micros,) = struct.unpack("!q", data)
     if micros in (temporal.INFINITE_US, -(1 << 63)):
         return temporal.INFINITE_US if micros > 0 else -temporal.INFINITE_US
@@ -370,16 +405,19 @@ def _binary_micros(data: bytes) -> int:
 
 
 def _binary_timetz(data: bytes) -> Any:
+    """Decode a binary timetz parameter: microseconds since midnight, and seconds west of UTC."""
     micros, west = struct.unpack("!qi", data)
     return _timetz(micros, -west)
 
 
 def _binary_interval(data: bytes) -> Any:
+    """Decode a binary interval parameter (microseconds, days, months) to a typed DuckDB value."""
     micros, days, months = struct.unpack("!qii", data)
     return _interval((months, days, micros))
 
 
 def _binary_bit(data: bytes) -> Any:
+    """Decode a binary bit string, a bit count followed by packed bits, to a DuckDB BIT value."""
     (count,) = struct.unpack_from("!i", data)
     if count < 0 or len(data) != 4 + (count + 7) // 8:
         raise ValueError("invalid bit string length")
@@ -387,6 +425,7 @@ def _binary_bit(data: bytes) -> Any:
 
 
 def _binary_jsonb(data: bytes) -> str:
+    """Return the JSON text of a binary jsonb value, after checking its version byte. Raises ValueError."""
     if data[:1] != b"\x01":
         raise ValueError("unsupported jsonb version number")
     return _text(data[1:])

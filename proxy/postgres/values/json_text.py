@@ -36,6 +36,7 @@ def json_text(value: Any) -> str:
 
 
 def _key(key: Any) -> str:
+    """Encode a map key of any type as a quoted JSON string."""
     if isinstance(key, str):
         return json.dumps(key, ensure_ascii=False)
     return json.dumps(json_text(key).strip('"'), ensure_ascii=False)

@@ -65,6 +65,7 @@ def fields(
 
 
 def _field(column: Column, code: int, origin: Origin | None) -> Field:
+    """Return a column's RowDescription field: name, PostgreSQL type, format and source column."""
     kind, modifier = pg_type_and_modifier(column.declared or column.type)
     if types.is_unbounded(array_of(column.type)[0]):
         modifier = -1
@@ -143,18 +144,22 @@ def encoder(kind: str, code: int, declared: str = "") -> Encoder:
 
 
 def _json(value: Any) -> bytes:
+    """Encode a nested value, such as a struct or map, as UTF-8 JSON."""
     return json_text(value).encode()
 
 
 def _digits_text(value: Decimal) -> bytes:
+    """Encode a `numeric` that has no declared scale as text, without trailing fractional zeros."""
     return numeric_text(without_padding(value)).encode()
 
 
 def _digits_binary(value: Decimal) -> bytes:
+    """Encode a `numeric` that has no declared scale as binary, without trailing fractional zeros."""
     return numeric_binary(without_padding(value))
 
 
 def _formats(count: int, formats: Sequence[int]) -> tuple[int, ...]:
+    """Expand Bind's result format codes to one per column. Raises OperationalError (08P01) if invalid."""
     if any(code not in (0, 1) for code in formats):
         raise OperationalError("format code must be 0 or 1", sqlstate="08P01")
     if len(formats) <= 1:

@@ -44,35 +44,43 @@ def any_text(value: Any) -> str:
 
 
 def _text(value: Any) -> bytes:
+    """Encode `str(value)` as UTF-8. This is the default for types without an encoder of their own."""
     # DuckDB's strings are valid UTF-8, so they contain no lone surrogates.
     return str(value).encode()
 
 
 def _bool_text(value: Any) -> bytes:
+    """Encode a boolean as `t` or `f`."""
     return b"t" if value else b"f"
 
 
 def _int_text(value: Any) -> bytes:
+    """Encode an integer as ASCII decimal digits."""
     return b"%d" % value
 
 
 def _bytea_text(value: Any) -> bytes:
+    """Encode bytes in bytea's hex format: a backslash, `x`, and two digits per byte."""
     return b"\\x" + bytes(value).hex().encode()
 
 
 def _double_text(value: Any) -> bytes:
+    """Encode a 64-bit float as PostgreSQL's text, with the fewest digits that round-trip."""
     return double_text(value).encode()
 
 
 def _float_text(value: Any) -> bytes:
+    """Encode a 32-bit float as PostgreSQL's text, with the fewest digits that round-trip."""
     return float_text(value).encode()
 
 
 def _numeric_text(value: Any) -> bytes:
+    """Encode a decimal as text with all its digits and no exponent."""
     return numeric_text(value).encode()
 
 
 def _days(value: Any) -> int:
+    """Convert a date, given as a number, a `date` or text, to days since 1970. Raises DataError (22008)."""
     if isinstance(value, int):
         return value
     if isinstance(value, date):
@@ -84,6 +92,7 @@ def _days(value: Any) -> int:
 
 
 def _micros(value: Any) -> int:
+    """Convert a timestamp (number, `datetime` or text) to UTC microseconds since 1970. Raises DataError."""
     if isinstance(value, int):
         return value
     if isinstance(value, datetime):
@@ -95,12 +104,14 @@ def _micros(value: Any) -> int:
 
 
 def _date_text(value: Any) -> bytes:
+    """Encode a date as PostgreSQL's ISO text, including infinite and BC dates."""
     if isinstance(value, str):
         return _era_last(value)
     return temporal.date_text(_days(value)).encode()
 
 
 def _timestamp_text(value: Any) -> bytes:
+    """Encode a timestamp as PostgreSQL's ISO text, without trailing zeros in its fraction."""
     if isinstance(value, str):
         return _era_last(value)
     if isinstance(value, datetime):
@@ -110,6 +121,7 @@ def _timestamp_text(value: Any) -> bytes:
 
 
 def _timestamptz_text(value: Any) -> bytes:
+    """Encode a timestamp with time zone as its local time followed by its UTC offset."""
     if isinstance(value, str):
         return _era_last(value)
     offset = value.utcoffset() or timedelta()
@@ -125,6 +137,7 @@ def _era_last(text: str) -> bytes:
 
 
 def _time_us(value: Any) -> int:
+    """Convert a time (number, `time` or text) to microseconds since midnight. Raises DataError (22008)."""
     if isinstance(value, int):
         return value
     if isinstance(value, time):
@@ -136,6 +149,7 @@ def _time_us(value: Any) -> int:
 
 
 def _time_text(value: Any) -> bytes:
+    """Encode a time of day as HH:MM:SS, followed by any fractional seconds."""
     if isinstance(value, str):
         return value.encode()
     return temporal.time_text(_time_us(value)).encode()
@@ -153,11 +167,13 @@ def _timetz_parts(value: Any) -> tuple[int, int]:
 
 
 def _timetz_text(value: Any) -> bytes:
+    """Encode a time with time zone as HH:MM:SS, any fractional seconds, and its UTC offset."""
     micros, offset = _timetz_parts(value)
     return (temporal.time_text(micros) + temporal.offset_text(offset)).encode()
 
 
 def _interval_parts(value: Any) -> temporal.Interval:
+    """Convert a timedelta, text or tuple to (months, days, microseconds). Raises DataError (22007)."""
     if isinstance(value, timedelta):
         return 0, value.days, (value - timedelta(days=value.days)) // _MICROSECOND
     found = temporal.parse_interval(value) if isinstance(value, str) else value
@@ -173,14 +189,17 @@ def iso_interval_text(value: Any) -> bytes:
 
 
 def _interval_text(value: Any) -> bytes:
+    """Encode an interval in the `postgres` style, such as `1 year 2 mons 03:04:05`."""
     return temporal.interval_text(_interval_parts(value)).encode()
 
 
 def _bool_binary(value: Any) -> bytes:
+    """Encode a boolean as one byte, 1 or 0."""
     return b"\x01" if value else b"\x00"
 
 
 def _date_binary(value: Any) -> bytes:
+    """Encode a date as 32-bit days since 2000, with the extreme values for infinity."""
     days = _days(value)
     if abs(days) == temporal.INFINITE_DAYS:
         return _int4(temporal.INFINITE_DAYS if days > 0 else -(1 << 31))
@@ -188,6 +207,7 @@ def _date_binary(value: Any) -> bytes:
 
 
 def _timestamp_binary(value: Any) -> bytes:
+    """Encode a timestamp as 64-bit microseconds since 2000, with the extreme values for infinity."""
     micros = _micros(value)
     if abs(micros) == temporal.INFINITE_US:
         return _int8(temporal.INFINITE_US if micros > 0 else -(1 << 63))
@@ -195,6 +215,7 @@ def _timestamp_binary(value: Any) -> bytes:
 
 
 def _fitting(pack: Callable[[int], bytes], value: int, kind: str) -> bytes:
+    """Pack the integer of a date or timestamp. Raises DataError (22008) if it overflows the binary format."""
     try:
         return pack(value)
     except struct.error:
@@ -206,42 +227,51 @@ def _fitting(pack: Callable[[int], bytes], value: int, kind: str) -> bytes:
 
 
 def _time_binary(value: Any) -> bytes:
+    """Encode a time as 64-bit microseconds since midnight."""
     return _int8(_time_us(value))
 
 
 def _timetz_binary(value: Any) -> bytes:
+    """Encode a timetz as microseconds since midnight, followed by its zone in seconds west of UTC."""
     micros, offset = _timetz_parts(value)
     return _timetz(micros, -offset)
 
 
 def _interval_binary(value: Any) -> bytes:
+    """Encode an interval in binary format: microseconds, days and months."""
     months, days, micros = _interval_parts(value)
     return _interval(micros, days, months)
 
 
 def _bit_binary(value: Any) -> bytes:
+    """Encode a string of 0s and 1s as its bit count, followed by the bits packed into bytes."""
     padded = value.ljust(-(-len(value) // 8) * 8, "0")
     return _int4(len(value)) + bytes(int(padded[at : at + 8], 2) for at in range(0, len(padded), 8))
 
 
 def _jsonb_binary(value: Any) -> bytes:
+    """Encode JSON text as binary jsonb: a version byte followed by the text."""
     return b"\x01" + _text(value)  # The version of the format.
 
 
 def _uuid_binary(value: Any) -> bytes:
+    """Encode a UUID, given as an object or as text, as its 16 bytes."""
     data: bytes = (value if isinstance(value, uuid.UUID) else uuid.UUID(value)).bytes
     return data
 
 
 def _vector_text(value: Any) -> bytes:
+    """Encode an int2vector or oidvector as numbers separated by spaces."""
     return " ".join(map(str, value)).encode()
 
 
 def _tid_text(value: Any) -> bytes:
+    """Encode a `ctid` struct as the text `(block,offset)`."""
     return "({ctid_block},{ctid_offset})".format(**value).encode()
 
 
 def _tid_binary(value: Any) -> bytes:
+    """Encode a `ctid` struct as a 32-bit block number and a 16-bit offset."""
     return _tid(value["ctid_block"], value["ctid_offset"])
 
 

@@ -152,7 +152,7 @@ _INFINITE = {"infinity": 1, "+infinity": 1, "-infinity": -1}
 
 
 def parse_date(text: str) -> int | None:
-    """Parse a date, or return None for an unknown format. Raises ValueError if the day does not exist."""
+    """Parse a date to days since 1970, or None for an unknown format. Raises ValueError for a nonexistent day."""
     text = text.strip()
     if text.lower() in _INFINITE:
         return _INFINITE[text.lower()] * INFINITE_DAYS
@@ -175,7 +175,10 @@ def parse_timestamp(text: str) -> tuple[int, int | None] | None:
 
 
 def parse_time(text: str) -> tuple[int, int | None] | None:
-    """Parse a time of day and its offset, as `parse_timestamp` does. Raises ValueError for an invalid time."""
+    """Parse a time into microseconds since midnight and its UTC offset in seconds, which is None if absent.
+
+    Return None for an unknown format. Raises ValueError for an invalid time.
+    """
     found = _A_TIME.fullmatch(text.strip())
     return None if found is None else (_micros(found), _offset(found))
 
@@ -216,7 +219,7 @@ _ISO_INTERVAL = re.compile(
 
 
 def parse_interval(text: str) -> Interval | None:
-    """Parse an interval, or return None for an unknown format."""
+    """Parse an interval to (months, days, microseconds), or return None for an unknown format."""
     text = text.strip()
     iso = _ISO_INTERVAL.fullmatch(text)
     if iso is not None and len(text) > 1:
@@ -253,6 +256,7 @@ def _civil(days: int) -> tuple[int, str]:
 
 
 def _with_era(year: int, rest: str) -> str:
+    """Format a year followed by the rest of its date, with the suffix ` BC` for year 0 (1 BC) and earlier."""
     return f"{year:04d}{rest}" if year > 0 else f"{1 - year:04d}{rest} BC"
 
 
@@ -267,6 +271,7 @@ def _offset_us(micros: int, zone: tzinfo) -> int:
 
 
 def _days(found: re.Match[str]) -> int:
+    """Convert a matched date, which may be BC, to days since 1970. Raises ValueError if it does not exist."""
     year = int(found["year"])
     if found["duck"] or (found["era"] or "").upper() == " BC":
         year = 1 - year
@@ -279,6 +284,7 @@ def _days(found: re.Match[str]) -> int:
 
 
 def _micros(found: re.Match[str]) -> int:
+    """Convert a matched time to microseconds since midnight. Raises ValueError if it is out of range."""
     hour, minute, second = int(found["hour"]), int(found["minute"]), int(found["second"] or 0)
     fraction = int(f"{found['fraction'] or '':0<6}"[:6])
     micros = ((hour * 60 + minute) * 60 + second) * SECOND_US + fraction
@@ -288,6 +294,7 @@ def _micros(found: re.Match[str]) -> int:
 
 
 def _offset(found: re.Match[str]) -> int | None:
+    """Return a matched UTC offset in seconds east, or None if the text has no offset."""
     if not found["offset"]:
         return None
     if found["sign"] is None:
@@ -297,6 +304,7 @@ def _offset(found: re.Match[str]) -> int | None:
 
 
 def _clock(text: str) -> int:
+    """Convert the signed H:MM[:SS.ffffff] part of an interval to microseconds."""
     hours, minutes, *rest = text.lstrip("+-").split(":")
     seconds, _, fraction = (rest[0] if rest else "0").partition(".")
     micros = ((int(hours) * 60 + int(minutes)) * 60 + int(seconds)) * SECOND_US + int(f"{fraction:0<6}")

@@ -51,7 +51,7 @@ def chunks_of(batch: pa.RecordBatch, types: Sequence[LogicalType], version: int)
 
 
 def chunks_of_rows(rows: Sequence[Row], types: Sequence[LogicalType], version: int) -> list[Chunk]:
-    """Encode rows of Python values from an engine result, as `chunks_of` does for Arrow."""
+    """Encode rows of Python values as Quack chunks of the client's `types`. Raises errors.Error."""
     return _cut([array_of([row[at] for row in rows], kind) for at, kind in enumerate(types)], types, version)
 
 
@@ -64,6 +64,7 @@ def null_chunks(kind: LogicalType, count: int) -> list[Chunk]:
 
 
 def _cut(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int) -> list[Chunk]:
+    """Encode Arrow columns as chunks of at most `CHUNK_ROWS` rows each."""
     invariant(types, "a chunk has a column")
     vectors = [vector(array, kind, version) for array, kind in zip(arrays, types, strict=True)]
     head, count = _before_vectors(types), len(arrays[0])
@@ -75,10 +76,12 @@ def _cut(arrays: Sequence[pa.Array], types: Sequence[LogicalType], version: int)
 
 
 def _before_vectors(types: Sequence[LogicalType]) -> bytes:
+    """Encode the part of a chunk that precedes its vectors: the column types and the vector count."""
     return field(101) + listed(map(type_bytes, types)) + field(102) + unsigned(len(types))
 
 
 def _chunk(rows: int, pieces: Sequence[Bytes]) -> Chunk:
+    """Assemble a chunk from its row count and its encoded types and vectors."""
     return Chunk(rows, b"".join([field(100) + unsigned(rows), *pieces, END]))
 
 
@@ -110,6 +113,7 @@ class ChunkReader:
         return ReadChunk(rows, memoryview(reader.data)[start : reader.at], self._types, batch)
 
     def _read_types(self) -> None:
+        """Parse a chunk's column types, and cache them with their bytes and Arrow schema for later chunks."""
         reader = self._reader
         start = reader.at
         self._types = reader.listed(lambda: read_type(reader))

@@ -36,7 +36,7 @@ def encode(
 def pieces_of(
     message: Message, version: int, connection_id: str = "", client_query_id: int | None = None
 ) -> list[Bytes]:
-    """Return the pieces that `encode` joins. Chunks are included as they are, so they can be sent uncopied."""
+    """Encode a message as a list of byte strings. Chunks are included as they are, to be sent uncopied."""
     layout = _BY_CLASS[version, type(message)]
     pieces: list[Bytes] = [field(1), unsigned(layout.kind)]
     if connection_id:
@@ -79,10 +79,12 @@ def decode_response(body: bytes, version: int) -> Response:
 
 
 def _unsupported(what: str) -> OperationalError:
+    """Return the error (08P01) for a message type that this side or protocol version does not accept."""
     return OperationalError(f"Unsupported message type {what}", sqlstate="08P01")
 
 
 def _read_header(reader: Reader) -> Header:
+    """Decode a message's type, session ID and client query ID, leaving the reader at its body."""
     number = reader.expect(1, "the header").unsigned()
     try:
         kind = Kind(number)
@@ -95,6 +97,7 @@ def _read_header(reader: Reader) -> Header:
 
 
 def _read_body(reader: Reader, layout: Layout) -> Message:
+    """Decode a message's fields and trailing chunks by its layout. Raises errors.Error if bytes remain."""
     of = layout.message.__name__
     values: dict[str, Any] = {}
     trailing = None

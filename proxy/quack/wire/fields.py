@@ -45,15 +45,18 @@ class Layout:
 
 
 def _read_index(reader: Reader) -> int | None:
+    """Decode an optional index: an unsigned number, or None for DuckDB's unset marker."""
     value = reader.unsigned()
     return None if value == UNSET else value
 
 
 def _wrapped(chunk: Chunk) -> list[Bytes]:
+    """Return the pieces of a chunk inside the wrapper object in which messages embed it."""
     return [PRESENT + field(300), chunk.data, END]
 
 
 def _read_wrapped(reader: Reader, chunks: ChunkReader) -> ReadChunk:
+    """Decode one chunk from its wrapper object. Raises errors.Error if the chunk is absent."""
     if not reader.boolean():
         raise reader.error("a chunk is missing")
     reader.expect(300, "a chunk's wrapper")
@@ -63,6 +66,7 @@ def _read_wrapped(reader: Reader, chunks: ChunkReader) -> ReadChunk:
 
 
 def _read_all_wrapped(reader: Reader) -> tuple[ReadChunk, ...]:
+    """Decode a counted list of chunks, each in its wrapper object."""
     chunks = ChunkReader(reader)
     return reader.listed(lambda: _read_wrapped(reader, chunks))
 

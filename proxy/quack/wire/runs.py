@@ -128,6 +128,7 @@ def read_entries(reader: Reader, count: int) -> tuple[Numbers, Numbers]:
 
 
 def _stands_at(window: Numbers, places: Numbers, mark: bytes) -> bool:
+    """Return whether the bytes `mark` occur in `window` at every one of the offsets `places`."""
     return all((window.take(places + at, mode="clip") == byte).all() for at, byte in enumerate(mark))
 
 

@@ -91,12 +91,14 @@ def to_raw(array: pa.Array, kind: LogicalType, valid: Valid) -> Numbers:
 
 
 def _for_null(dtype: np.dtype[Any]) -> Any:
+    """Return the placeholder that DuckDB stores for a NULL: NaN or the smallest integer, in each field."""
     if dtype.names is not None:
         return tuple(_for_null(dtype[name]) for name in dtype.names)
     return np.nan if dtype.kind == "f" else np.iinfo(dtype).min
 
 
 def _converted(array: pa.Array, kind: LogicalType, dtype: np.dtype[Any]) -> Numbers:
+    """Convert an Arrow array to DuckDB's physical representation, with arbitrary values at its NULLs."""
     given = array.type
     if pa.types.is_boolean(given):
         return numbers(array.cast(pa.int8()), dtype)
@@ -127,6 +129,7 @@ def _reversed(values: Numbers) -> Numbers:
 
 
 def _enum_indexes(array: pa.Array, kind: LogicalType) -> Numbers:
+    """Return the position of each value among the labels of its ENUM type."""
     labels = pa.array(kind.labels, pa.string())
     if pa.types.is_dictionary(array.type):
         places = pc.index_in(array.dictionary.cast(pa.string()), labels).take(array.indices)
@@ -189,6 +192,7 @@ def read(values: Numbers, kind: LogicalType, valid: Valid) -> pa.Array:
 
 
 def _check(values: Numbers, kind: LogicalType) -> None:
+    """Raise OperationalError (08P01) if a raw boolean, enum, date or time value is outside its type's range."""
     bounds = (0, len(kind.labels) - 1) if kind.id is Id.ENUM else _RANGES.get(kind.id)
     if kind.id in _TIMESTAMPS:
         values = values[np.abs(values) != _INFINITY]
@@ -200,6 +204,7 @@ def _check(values: Numbers, kind: LogicalType) -> None:
 
 
 def _interval_texts(values: Numbers, valid: Valid) -> pa.Array:
+    """Convert raw intervals to an Arrow array of strings that DuckDB casts back exactly."""
     # Split off the seconds, because DuckDB cannot parse the most negative number of microseconds.
     seconds, micros = np.divmod(values["micros"], 1_000_000)
     is_behind = (seconds < 0) & (micros > 0)

@@ -135,6 +135,7 @@ class Reader:
             raise self._unexpected(f"the end of {of}")
 
     def _unexpected(self, expected: str) -> OperationalError:
+        """Return a malformed-message error that names what was expected and which field came instead."""
         if self.left < len(END):
             return self.error(f"expected {expected}, but the message ends")
         number = int.from_bytes(self.data[self.at : self.at + 2], "little")

@@ -44,7 +44,7 @@ _POSSIBLE = {Id.VARCHAR: _Info.COLLATION, Id.GEOMETRY: _Info.CRS}
 
 
 def type_bytes(kind: LogicalType) -> bytes:
-    """Encode a type."""
+    """Serialize a logical type as DuckDB does: its ID, and any alias, parameters or member types."""
     start = field(100) + unsigned(kind.id)
     info = _POSSIBLE[kind.id] if kind.collation or kind.crs else _NEEDED.get(kind.id, _Info.ALIAS)
     if info is _Info.ALIAS and not kind.alias:
@@ -56,6 +56,7 @@ def type_bytes(kind: LogicalType) -> bytes:
 
 
 def _details(kind: LogicalType, info: _Info) -> bytes:
+    """Encode a type's extra info, such as its precision, members or labels. Return no bytes if it has none."""
     match info:
         case _Info.DECIMAL:
             return (
@@ -100,6 +101,7 @@ def read_type(reader: Reader, depth: int = 0) -> LogicalType:
 
 
 def _with_info(reader: Reader, kind: LogicalType, depth: int) -> LogicalType:
+    """Decode a type's extra info, and return `kind` with its alias, parameters and members filled in."""
     of = f"type {kind.id.name}"
     info = reader.expect(100, of).unsigned()
     if info not in (_NEEDED.get(kind.id, _Info.ALIAS), _POSSIBLE.get(kind.id)):

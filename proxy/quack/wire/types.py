@@ -168,10 +168,12 @@ class LogicalType:
 
 
 def _struct(**members: LogicalType) -> LogicalType:
+    """Return the STRUCT type with these named members."""
     return LogicalType(Id.STRUCT, tuple(members.values()), tuple(members))
 
 
 def _list(element: LogicalType) -> LogicalType:
+    """Return the LIST type with this element type."""
     return LogicalType(Id.LIST, (element,))
 
 
@@ -200,6 +202,7 @@ def logical_type(name: str) -> LogicalType:
 
 
 def _of(parsed: Type) -> LogicalType:
+    """Convert a parsed SQL type to a `LogicalType`. Raises NotSupportedError if Quack cannot carry it."""
     if parsed.name == JSON:
         return LogicalType(Id.VARCHAR, alias=JSON)
     name, _, collation = parsed.name.partition(" COLLATE ")

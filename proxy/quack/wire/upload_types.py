@@ -79,6 +79,7 @@ def arrow_type(kind: LogicalType) -> pa.DataType:
 
 
 def _field(name: str, kind: LogicalType) -> pa.Field:
+    """Return the Arrow field for uploaded values of a type, with extension metadata for GEOMETRY and VARIANT."""
     extension = _EXTENSIONS.get(kind.id)
     metadata = (
         None if extension is None else {"ARROW:extension:name": extension, "ARROW:extension:metadata": ""}
@@ -87,6 +88,7 @@ def _field(name: str, kind: LogicalType) -> pa.Field:
 
 
 def _as_struct(kind: LogicalType) -> LogicalType:
+    """Return a UNION (with its tag) or a TUPLE as a STRUCT of named members, and any other type unchanged."""
     if kind.id is Id.UNION:
         return replace(kind, id=Id.STRUCT, names=(_TAG_NAME, *kind.names[1:]))
     return replace(kind, id=Id.STRUCT, names=element_names(kind)) if kind.is_tuple else kind
@@ -106,6 +108,7 @@ def select_list(types: Sequence[LogicalType], names: Sequence[str]) -> str:
 
 
 def _restore_type(value: str, kind: LogicalType) -> str:
+    """Return SQL that casts an uploaded column to its DuckDB type, with one more cast per level of UNIONs."""
     # DuckDB casts a STRUCT to a UNION only if the member types match exactly, so cast the innermost first.
     for height in range(_height(kind) + 1):
         value = f"CAST({value} AS {_up_to(kind, height).sql})"

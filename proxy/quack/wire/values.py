@@ -27,6 +27,7 @@ _ZONE_S_MAX = 57_599
 
 
 def _time_with_zone(value: datetime.time) -> bytes:
+    """Pack a time and its UTC offset into the 8 bytes of DuckDB's TIMETZ."""
     micros = ((value.hour * 60 + value.minute) * 60 + value.second) * 1_000_000 + value.microsecond
     zone_s = int((value.utcoffset() or datetime.timedelta()).total_seconds())
     return (micros << 24 | _ZONE_S_MAX - zone_s).to_bytes(8, "little")
@@ -62,6 +63,7 @@ def array_of(values: Sequence[Any], kind: LogicalType) -> pa.Array:
 
 
 def _nested(values: Sequence[Any], kind: LogicalType) -> pa.Array:
+    """Convert Python values of a list, map, array or struct type to an Arrow array, recursively."""
     valid = np.array([value is not None for value in values])
     if kind.id in LISTS:
         lists = [() if value is None else _entries(value, kind) for value in values]

@@ -63,10 +63,12 @@ _MEMBERS = pa.struct([(name, arrow_type(part)) for name, part in VARIANT.members
 
 
 def _number(data: bytes | memoryview, at: int = 0, size: int = 16, *, signed: bool = False) -> int:
+    """Read a little-endian integer of up to `size` bytes at offset `at`."""
     return int.from_bytes(data[at : at + size], "little", signed=signed)
 
 
 def _decimal_bytes(digits: int) -> int:
+    """Return how many bytes DuckDB uses to store a decimal of this precision."""
     return 2 if digits <= 4 else 4 if digits <= 9 else 8 if digits <= 18 else 16
 
 
@@ -96,10 +98,12 @@ class _Flattened:
         self.members = (keys, self._children, self._nodes, bytes(self._data))
 
     def _node(self, kind: int, data: bytes) -> None:
+        """Append a node of the DuckDB type `kind`, and its payload, to the flattened value."""
         self._nodes.append((kind, len(self._data)))
         self._data += data
 
     def _add(self, at: int) -> None:
+        """Convert the Parquet value at offset `at`, with any children, and append it as DuckDB nodes."""
         value = self._value
         basic, head, at = value[at] & 3, value[at] >> 2, at + 1
         if basic > 1:
@@ -125,6 +129,7 @@ class _Flattened:
             self._node(kind, value[at : at + size])
 
     def _add_nested(self, at: int, head: int, *, is_object: bool) -> None:
+        """Append the node of a Parquet object or array, and then convert each of its children."""
         value = self._value
         count_size = 4 if head >> (4 if is_object else 2) & 1 else 1
         key_size, offset_size = (head >> 2 & 3) + 1 if is_object else 0, (head & 3) + 1
@@ -175,6 +180,7 @@ class _Tree:
         return head + b"".join(self._keys), self._node(0, 0)
 
     def _node(self, index: int, depth: int) -> bytes:
+        """Encode the node at `index` and its descendants for Parquet, enforcing the depth and size limits."""
         if depth > _MAX_NESTING:
             raise malformed(f"VARIANT is nested more than {_MAX_NESTING} levels deep")
         kind, data = self._nodes[index]["type_id"], Reader(self._data)
@@ -186,6 +192,7 @@ class _Tree:
         return written
 
     def _nested(self, kind: int, data: Reader, depth: int) -> bytes:
+        """Encode an object, sorted by key, or an array for Parquet. Raises errors.Error for a duplicate key."""
         count = data.unsigned()
         first = data.unsigned() if count else 0
         children = [self._children[at] for at in range(first, first + count)]
@@ -202,10 +209,12 @@ class _Tree:
 
 
 def _words(numbers: Sequence[int]) -> bytes:
+    """Encode numbers as consecutive 4-byte little-endian integers."""
     return b"".join(number.to_bytes(4, "little") for number in numbers)
 
 
 def _primitive(kind: int, data: Reader) -> bytes:
+    """Read one scalar of a DuckDB VARIANT and encode it for Parquet. Raises errors.Error if that is impossible."""
     if kind in _TO_PARQUET:
         theirs, size = _TO_PARQUET[kind]
         return bytes([theirs << 2]) + data.take(size)
@@ -231,6 +240,7 @@ def _primitive(kind: int, data: Reader) -> bytes:
 
 
 def _refused(what: str) -> NotSupportedError:
+    """Return the NotSupportedError for a value in a VARIANT that Parquet's encoding cannot hold."""
     return NotSupportedError(
         f"cannot receive a value {what} inside a VARIANT over Quack",
         hint="Cast it to VARCHAR, or write it as a literal in the INSERT statement.",

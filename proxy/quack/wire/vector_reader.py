@@ -35,6 +35,7 @@ _OF = "a vector"
 
 
 class _Form(IntEnum):
+    """A `_Form` is the physical layout of a serialized vector, numbered as in DuckDB."""
     FLAT = 0
     CONSTANT = 2
     DICTIONARY = 3
@@ -93,6 +94,7 @@ def _sizes(array: pa.Array) -> Numbers:
 
 
 def _sequence(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
+    """Expand a sequence vector, given as a start and a step, to an array of `count` integers."""
     start, step = reader.expect(91, _OF).signed(), reader.expect(92, _OF).signed()
     if kind.id not in _INTEGERS:
         raise reader.error(f"invalid type {kind.id.name} for a sequence")
@@ -106,6 +108,7 @@ def _sequence(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa
 
 
 def _flat(reader: Reader, kind: LogicalType, count: int, parent_valid: Valid = None) -> pa.Array:
+    """Decode a flat vector of any type, its validity mask and then its values, to an Arrow array."""
     if kind.id is Id.GEOMETRY and reader.expect(99, _OF).unsigned() != 1:
         raise reader.error("geometries are not WKB")
     valid = both(_mask(reader, count), parent_valid)
@@ -127,6 +130,7 @@ def _flat(reader: Reader, kind: LogicalType, count: int, parent_valid: Valid = N
 
 
 def _mask(reader: Reader, count: int) -> Valid:
+    """Decode a vector's validity bitmap to a mask of its non-NULL rows, or None if no row is NULL."""
     if not reader.expect(100, _OF).boolean():
         return None
     mask = np.frombuffer(reader.expect(101, _OF).raw(-(-count // 64) * 8, "a validity mask"), np.uint8)
@@ -142,6 +146,7 @@ def _expect_count(reader: Reader, number: int, count: int, what: str) -> None:
 
 
 def _strings(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
+    """Decode and validate a vector of variable-length values, in packed or list form, to an Arrow array."""
     if reader.has(107):
         total = reader.unsigned()
         lengths = np.frombuffer(reader.expect(108, _OF).raw(4 * count, "lengths"), "<u4").astype(np.int64)
@@ -186,6 +191,7 @@ def _are_bignums(data: Numbers, starts: Numbers, lengths: Numbers) -> bool:
 
 
 def _members(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
+    """Decode the child vectors of a STRUCT, TUPLE, UNION or VARIANT to one Arrow struct array."""
     _expect_count(reader, 103, len(kind.children), "members")
     if kind.id is Id.UNION:
         tags = read_vector(reader, kind.child, count, valid)
@@ -203,6 +209,7 @@ def _members(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.
 
 
 def _lists(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
+    """Decode a LIST or MAP vector to an Arrow array, checking its entries and making the elements consecutive."""
     size = reader.expect(104, _OF).unsigned()
     _expect_count(reader, 105, count, "list entries")
     starts, lengths = read_entries(reader, count)
@@ -228,6 +235,7 @@ def _lists(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Ar
 
 
 def _arrays(reader: Reader, kind: LogicalType, count: int, valid: Valid) -> pa.Array:
+    """Decode a fixed-size ARRAY vector to an Arrow fixed-size list array."""
     _expect_count(reader, 103, kind.size, "elements in each ARRAY")
     reader.spend(count * kind.size)
     parent_valid = None if valid is None else np.repeat(valid, kind.size)

@@ -56,6 +56,7 @@ def vector(array: pa.Array, kind: LogicalType, version: int, above: Valid = None
 
 
 def _mask(valid: Valid, start: int, stop: int) -> bytes:
+    """Encode the validity bitmap of rows `start` to `stop`, or just a flag if none of them is NULL."""
     if valid is None or valid[start:stop].all():
         return _ALL_VALID
     bits = np.ones(-(-(stop - start) // 64) * 64, np.bool_)
@@ -64,6 +65,7 @@ def _mask(valid: Valid, start: int, stop: int) -> bytes:
 
 
 def _fixed(array: pa.Array, kind: LogicalType, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of a fixed-width column as raw vector data."""
     values = scalars.to_raw(array, kind, valid)
     data, width = as_bytes(values), values.itemsize
     return lambda start, stop: [
@@ -73,11 +75,13 @@ def _fixed(array: pa.Array, kind: LogicalType, valid: Valid) -> SliceEncoder:
 
 
 def _listed_strings(array: pa.Array, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of a string column as a list of length-prefixed strings."""
     data, offsets = encode_strings(array, valid)
     return lambda start, stop: [_VALUES + unsigned(stop - start), data[offsets[start] : offsets[stop]]]
 
 
 def _packed_strings(array: pa.Array, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of a string column as all lengths followed by all bytes."""
     array = array.cast(pa.large_binary())
     offsets = numbers(array, np.int64, 1)
     given = np.frombuffer(array.buffers()[2] or b"", np.uint8)[offsets[0] : offsets[-1]]
@@ -107,6 +111,7 @@ def _tagged(array: pa.Array, kind: LogicalType) -> pa.Array:
 
 
 def _members(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of a struct or union column as one vector per member."""
     members = []
     for at, part in enumerate(kind.children):
         is_chosen = numbers(array.field(0), np.uint8) == at - 1 if kind.id is Id.UNION and at else None
@@ -116,6 +121,7 @@ def _members(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> 
 
 
 def _lists(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of a LIST or MAP column as entries and a child vector."""
     given = numbers(array, np.int64 if pa.types.is_large_list(array.type) else np.int32, 1)
     offsets = given - given[0]
     child = vector(array.values.slice(given[0], offsets[-1]), kind.child, version)
@@ -132,6 +138,7 @@ def _lists(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> Sl
 
 
 def _arrays(array: pa.Array, kind: LogicalType, version: int, valid: Valid) -> SliceEncoder:
+    """Return a function that encodes row ranges of an ARRAY column as its size and a child vector."""
     size = kind.size
     elements = array.values.slice(array.offset * size, len(array) * size)
     child = vector(elements, kind.child, version, None if valid is None else np.repeat(valid, size))
