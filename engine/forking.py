@@ -52,7 +52,6 @@ class _Inherited:
 
 def _do_nothing() -> None:
     """Stand in for `close` of an object that a forked child has inherited."""
-    pass
 
 
 def _fork_error() -> InterfaceError:

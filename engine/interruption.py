@@ -46,6 +46,7 @@ def _cpu_clock() -> int:
 
 class _State(Enum):
     """A statement is cancelable, shielded from cancels, or over (it has ended or noticed its cancel)."""
+
     STOPPABLE = 1
     DECIDED = 2
     OVER = 3

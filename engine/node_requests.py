@@ -48,6 +48,7 @@ class Execute:
 
 class _Plain:
     """This is the base class of requests that have neither parameters nor hints."""
+
     __slots__ = ()
     parameters: ClassVar[Parameters] = None
     hints: ClassVar[Hint] = Hint.NONE

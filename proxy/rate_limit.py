@@ -30,6 +30,7 @@ _NAME_CHARACTERS = 64
 @dataclass(slots=True)
 class _Failures:
     """A `_Failures` has the number of failed logins under one key, and the time of the last."""
+
     count: int = 0
     last_at: float = 0.0
 

@@ -88,6 +88,7 @@ def certificates_in(files: Mapping[str, Path | None]) -> tuple[Certificate, ...]
 
 class _EncryptedKey(Exception):  # noqa: N818
     """This exception aborts the loading of a private key that needs a passphrase."""
+
     def __str__(self) -> str:
         return "the key is encrypted"
 

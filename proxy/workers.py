@@ -142,7 +142,6 @@ class Workers:
 
 def _do_nothing() -> None:
     """Serve as the empty job that starts the pool's first thread."""
-    pass
 
 
 def _excepthook_args() -> threading.ExceptHookArgs:

@@ -381,6 +381,7 @@ class Archiver:
 
     def _back_up(self, run: _Run, *, is_whole: bool = False) -> BaseBackup:
         """Run the chores, then take and return a base backup. It fails if this node stops archiving."""
+
         def check() -> None:
             interruption.check()
             if run.ended.is_set():

@@ -54,6 +54,7 @@ class ExplainType(Enum):
 
 def _connection_function(name: str) -> Callable[..., Any]:
     """Return a module function that calls or reads this member of the given or default connection."""
+
     def function(*args: Any, connection: Connection | None = None, **options: Any) -> Any:
         member = getattr(connection or default_connection(), name)
         return member(*args, **options) if callable(member) else member
@@ -65,6 +66,7 @@ def _connection_function(name: str) -> Callable[..., Any]:
 
 def _frame_function(name: str, method: str) -> Callable[..., Any]:
     """Return a module function that makes a relation of a DataFrame and calls `method` on it."""
+
     def function(df: object, *args: Any, connection: Connection | None = None, **options: Any) -> Any:
         return getattr((connection or default_connection()).from_df(df), method)(*args, **options)
 
@@ -75,6 +77,7 @@ def _frame_function(name: str, method: str) -> Callable[..., Any]:
 
 def _frame_or_fetch_function(name: str) -> Callable[..., Any]:
     """Return the module function `df` or `arrow`, which makes a relation of a frame, or else fetches rows."""
+
     def function(frame: object = None, *, connection: Connection | None = None, **options: Any) -> Any:
         connection = connection or default_connection()
         if frame is None or isinstance(frame, int):

@@ -201,6 +201,7 @@ def _remote_sources(
 @dataclass(frozen=True, slots=True)
 class _AtServer:
     """This source reads a partition from the node at `address`, or through the connection's URL if None."""
+
     reach: SessionFactory
     address: str | None
     ticket: str
@@ -214,6 +215,7 @@ class _AtServer:
 @dataclass(frozen=True, slots=True)
 class _InFile:
     """This source reads the file to which an embedded database's partition was written for pickling."""
+
     files: RowFiles
     ticket: str
 

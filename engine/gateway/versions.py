@@ -20,6 +20,7 @@ from ..interruption import CancellableLock
 
 class _ThreadCounter(threading.local):
     """This counter has a separate value in each thread, starting at 0."""
+
     count = 0
 
 

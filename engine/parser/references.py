@@ -66,6 +66,7 @@ class References:
 
 class _Clause(Enum):
     """These are the clauses that the scanner distinguishes, because they decide what a name refers to."""
+
     OTHER = "other"
     WITH = "with"
     SELECT = "select"

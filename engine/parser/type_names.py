@@ -67,6 +67,7 @@ def _parse_cached(text: str) -> Type:
 
 class _Parser:
     """This is a recursive descent parser for one DuckDB type name."""
+
     def __init__(self, text: str) -> None:
         self._text = text
         self._tokens = [

@@ -87,6 +87,7 @@ def _mermaid(root: _Box) -> Iterator[str]:
 
 def _html(root: _Box) -> Iterator[str]:
     """Yield the lines of an HTML page that shows a plan tree as nested lists."""
+
     def item(box: _Box) -> str:
         title, *facts = map(html.escape, box.lines)
         below = f"<ul>{''.join(map(item, box.children))}</ul>" if box.children else ""

@@ -284,6 +284,7 @@ class IntervalType(KeyType):
 
     def comparable_sql(self, column: str) -> str:
         """Return HUGEINT SQL for an interval's total microseconds, counting a month as 30 days."""
+
         def part(name: str) -> str:
             return f"system.main.date_part('{name}', {column})"
 

@@ -325,8 +325,8 @@ class SegmentedLog:
             )
 
     def _releasable(self, before: int) -> int:
-        """Return the sequence before which entries may be deleted: `before`, capped at `kept_from` while timestamping.
-        """
+        """Return the sequence before which entries may be deleted: `before`, capped at `kept_from` while
+        timestamping."""
         return before if self._clock is None else min(before, self.kept_from)
 
     def _present_mark(self) -> Mark:

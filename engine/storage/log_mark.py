@@ -72,6 +72,6 @@ class MarkFile:
         os.pwrite(self._descriptor, data + _CHECKSUM.pack(self._checksum(data)), 0)
 
     def _checksum(self, data: bytes) -> int:
-        """Return the CRC-32 of a mark's fields, seeded with the log's identity so that another log's mark is invalid.
-        """
+        """Return the CRC-32 of a mark's fields, seeded with the log's identity so that another log's mark is
+        invalid."""
         return crc32(data[: _FIELDS.size], self._seed)

@@ -98,6 +98,7 @@ def _offset(offset: timedelta) -> bytes:
 
 def _write_items(kind: bytes) -> Callable[[Parts, Any], None]:
     """Return an encoder for a list or tuple, which writes the tag `kind`, the count and each element."""
+
     def write(parts: Parts, values: Any) -> None:
         parts.append(_LENGTH.pack(kind, len(values)))
         for value in values:

@@ -19,6 +19,7 @@ Flush = Callable[[Collection[int] | None], None]
 
 class _Side(IntEnum):
     """A `_Side` is one of the two kinds of work that exclude each other in the gate."""
+
     COMMITS = 0
     SNAPSHOTS = 1
 

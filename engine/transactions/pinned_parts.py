@@ -26,6 +26,7 @@ Bodies = Callable[[], Iterator[bytes]]
 @dataclass(slots=True)
 class _Pinned:
     """A `_Pinned` is a prepared transaction whose operations on this shard are still only in the WAL."""
+
     parts: StoredParts
     bodies: Bodies
     is_ending: bool = False

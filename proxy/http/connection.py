@@ -27,6 +27,7 @@ def connection_class(listening: Listening) -> type[asyncio.Protocol]:
 
     class HttpConnection(H11Protocol):
         """This uvicorn connection enforces the connection limit and the idle timeout."""
+
         _answered: RequestResponseCycle | None = None
         _watch: asyncio.TimerHandle | None = None
 

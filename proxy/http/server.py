@@ -88,6 +88,7 @@ class HttpServer:
 
         class Uvicorn(uvicorn.Server):
             """This uvicorn server waits for `close` instead of polling for a shutdown."""
+
             async def main_loop(self) -> None:
                 """Wait for shutdown. This replaces uvicorn's loop, which polls ten times a second."""
                 closed = asyncio.wrap_future(closing)

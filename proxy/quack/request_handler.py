@@ -175,6 +175,7 @@ class RequestHandler:
 
         If the request's socket closes meanwhile, the statement is canceled, unless it is a COMMIT.
         """
+
         def begin() -> tuple[Rows, list[Chunk]]:
             rows = self._runner.run(request.sql, is_clients_own=not request.query_uuid)
             try:
@@ -250,6 +251,7 @@ class RequestHandler:
         self, query: Query, sql: str, calls: Sequence[Call], types: list[LogicalType]
     ) -> None:
         """Wait until all uploaded rows have arrived, then run the statement and produce its result batches."""
+
         def run() -> tuple[Rows, list[Chunk]]:
             try:
                 rows = query.rows = self._runner.run_with_streams(sql, calls, query.streams)

@@ -29,6 +29,7 @@ Value = str | int | float | bool | Path | tuple[str, ...]
 
 class _NodeName(_TextType):
     """This option type accepts a node name of up to 63 letters, digits, dots, hyphens and underscores."""
+
     name = "name"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:

@@ -167,6 +167,7 @@ def _numbers(shards: Sequence[int]) -> str:
 
 def _fixed(sql: str) -> Callable[[Interpreter, list[str]], None]:
     """Return the `run` function of a command that always executes `sql` and prints its result."""
+
     def run(shell: Interpreter, _: list[str]) -> None:
         shell.execute(sql)
 

@@ -195,6 +195,7 @@ def _map_items(value: Any, value_type: ValueType) -> list[tuple[Any, Any]] | Non
 
 def _nested_text(value: Any, value_type: ValueType) -> str:
     """Format a list, tuple, struct or map as DuckDB's text, quoting strings that would be ambiguous."""
+
     def inner(item: Any, index: int) -> str:
         if item is None:
             return "NULL"
@@ -215,6 +216,7 @@ def _nested_text(value: Any, value_type: ValueType) -> str:
 
 def _nested_json(value: Any, value_type: ValueType) -> str:
     """Format a list or tuple as a JSON array, and a struct or map as a JSON object."""
+
     def inner(item: Any, index: int) -> str:
         return "null" if item is None else _json(_child(value_type, index))(item)
 

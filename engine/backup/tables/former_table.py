@@ -147,6 +147,7 @@ class FormerTable:
 
     def _columns_sql(self, sequences: Mapping[Name, Name]) -> str:
         """Return the column list for CREATE TABLE, with new sequence names and without foreign keys."""
+
         def drawn(name: tuple[str, ...]) -> Name | None:
             return sequences.get(folded((name[-2] if name[1:] and name[-2] != HOME else "main", name[-1])))
 

@@ -252,6 +252,7 @@ def _load(
 
     Data and constraint errors are replaced by ones that reveal no values.
     """
+
     def load(source: Path) -> int:
         with place.opened(source) as past:
             return load_rows(session.context.gateway, past, former, place.folder, session.execute, name)

@@ -57,6 +57,7 @@ class Change(NamedTuple):
 
 class Truncate(NamedTuple):
     """This message says that the tables with these OIDs were truncated."""
+
     oids: tuple[int, ...]
 
 

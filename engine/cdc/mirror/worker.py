@@ -192,6 +192,7 @@ class Worker:
 
     def _copy(self, tables: Sequence[MirroredTable]) -> None:
         """Copy stale tables once, in the copy thread. On failure, record the error and when to retry."""
+
         def attempt() -> None:
             with self._session() as session:
                 Copier(session, self._subscription, self.progress, partial(self._check, is_copy=True)).run(

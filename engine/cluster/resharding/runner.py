@@ -69,6 +69,7 @@ class Runners:
 
 class _Runner:
     """A `_Runner` takes one resharding task through its stages, in its own thread and session."""
+
     def __init__(self, gateway: Gateway, number: int, closing: threading.Event) -> None:
         if gateway.open_session is None:
             raise InternalError("cannot open a session for a resharding task")

@@ -63,6 +63,7 @@ class _NoAnswerError(Exception):
 @dataclass(slots=True)
 class _EndPoint:
     """An `_EndPoint` is the URL of one etcd member, with its pool of idle connections."""
+
     url: str
     idle: list[http.client.HTTPConnection] = field(default_factory=list)
 

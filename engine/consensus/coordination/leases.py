@@ -28,6 +28,7 @@ _TICKS = 5
 @dataclass(slots=True)
 class _LeaseState:
     """A `_LeaseState` has the TTL, the expiry and the attached keys of one live lease."""
+
     ttl_ms: int
     ends_ms: int | None
     """The lease expires at this time on the lease clock. None means that the next tick sets it."""

@@ -24,6 +24,7 @@ SESSIONS_MAX = 1024
 @dataclass(slots=True)
 class _Session:
     """A `_Session` caches one client's results by sequence number, from `done_below` on."""
+
     done_below: int = 0
     results: dict[int, bytes] = field(default_factory=dict)
 

@@ -28,6 +28,7 @@ _IN_SQL = "Write it in SQL with SQLExpression()."
 
 def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expression, Any], Expression]:
     """Return an `Expression` method for a binary SQL operator. `is_reflected` swaps the operands."""
+
     def apply(self: Expression, other: Any) -> Expression:
         left, right = (other, self) if is_reflected else (self, other)
         return Expression(f"({operand(left)} {symbol} {operand(right)})")
@@ -37,6 +38,7 @@ def _operator(symbol: str, *, is_reflected: bool = False) -> Callable[[Expressio
 
 def _call(function: str) -> Callable[..., Expression]:
     """Return an `Expression` method that calls an SQL function with the expression as its first argument."""
+
     def apply(self: Expression, *arguments: Any) -> Expression:
         return FunctionExpression(function, self, *arguments)
 

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
 
 def _aggregate(function: str) -> Callable[..., Relation]:
     """Return a relation method that computes a one-argument aggregate per group or over a window."""
+
     def method(
         self: Shortcuts, expression: str, groups: str = "", window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
@@ -32,6 +33,7 @@ def _aggregate(function: str) -> Callable[..., Relation]:
 
 def _by_position(function: str) -> Callable[..., Relation]:
     """Return a relation method for an aggregate that takes groups but no window, such as `first`."""
+
     def method(self: Shortcuts, expression: str, groups: str = "", projected_columns: str = "") -> Relation:
         return self._apply_function(function, expression, "", groups, "", projected_columns)
 
@@ -41,6 +43,7 @@ def _by_position(function: str) -> Callable[..., Relation]:
 
 def _of_two(function: str) -> Callable[..., Relation]:
     """Return a relation method for an aggregate of two columns, such as `arg_max`."""
+
     def method(
         self: Shortcuts,
         arg_column: str,
@@ -58,6 +61,7 @@ def _of_two(function: str) -> Callable[..., Relation]:
 
 def _quantile(function: str) -> Callable[..., Relation]:
     """Return a relation method for a quantile aggregate, which takes one fraction or a list of them."""
+
     def method(
         self: Shortcuts,
         expression: str,
@@ -82,6 +86,7 @@ def _format_quantile(share: float) -> str:
 
 def _ranking(function: str) -> Callable[..., Relation]:
     """Return a relation method for a window function without arguments, such as `rank`."""
+
     def method(self: Shortcuts, window_spec: str, projected_columns: str = "") -> Relation:
         return self._apply_function(function, None, "", "", window_spec, projected_columns)
 
@@ -91,6 +96,7 @@ def _ranking(function: str) -> Callable[..., Relation]:
 
 def _at_edge(function: str) -> Callable[..., Relation]:
     """Return a relation method for the window function `first_value` or `last_value`."""
+
     def method(
         self: Shortcuts, expression: str, window_spec: str = "", projected_columns: str = ""
     ) -> Relation:
@@ -102,6 +108,7 @@ def _at_edge(function: str) -> Callable[..., Relation]:
 
 def _shifted(function: str) -> Callable[..., Relation]:
     """Return a relation method for the window function `lag` or `lead`, with an offset and a default."""
+
     def method(
         self: Shortcuts,
         expression: str,

@@ -87,7 +87,7 @@ class Reflection:
 
     def _get_server_version_info(self, connection: Any) -> None:
         """Return None, so that SQLAlchemy assumes no server version."""
-        return None
+        return
 
     @reflection.cache
     def get_schema_names(self, connection: Any, **kw: Any) -> list[str]:

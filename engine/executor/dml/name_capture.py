@@ -68,6 +68,7 @@ def with_one_side(
 
 def _changed(clause: Clause, change: Callable[[Piece], Piece]) -> Clause:
     """Return a DML clause with a rewrite applied to its condition, its values and its error message."""
+
     def changed(piece: Piece | None) -> Piece | None:
         return None if piece is None else change(piece)
 

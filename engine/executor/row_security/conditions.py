@@ -140,8 +140,8 @@ class SessionParameters:
         return None
 
     def _computed(self, sql: str) -> _Computed | None:
-        """Return a `_Computed` if the SQL uses only session values and Python can represent its result, or else None.
-        """
+        """Return a `_Computed` if the SQL uses only session values and Python can represent its result, or else
+        None."""
         reader = Reader(sql)
         for at, one in enumerate(reader.lexemes):
             is_type = one.upper in _TYPE_WORDS and (

@@ -40,6 +40,7 @@ _LONGEST_KEY = 20_000
 
 class _Answers(BoundedCache[Hashable, Any]):
     """This cache holds the results of `Inspector.cached`, by function, key, role and catalog version."""
+
     def __init__(self, _gateway: Gateway) -> None:
         super().__init__(_CACHED_ANSWERS)
 

@@ -70,6 +70,7 @@ def _guard(
     rewriter: Rewriter, table: Object, trace: Trace, verbs: set[str], commands: set[TablePrivilege]
 ) -> RowGuard:
     """Build a table's `RowGuard`: the filters for the rows a write finds, and the checks on old and new rows."""
+
     def checks(command: str, *, is_new: bool = False) -> tuple[Check, ...]:
         return _checks(rewriter.conditions(trace.role, table, command, is_new=is_new))
 

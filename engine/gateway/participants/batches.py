@@ -102,8 +102,8 @@ class LocalBatch:
         )
 
     def _select(self, shard: str) -> str:
-        """Return a select list of each row's shard, the hashes of its shard key's parts, and its unique keys' hashes.
-        """
+        """Return a select list of each row's shard, the hashes of its shard key's parts, and its unique keys'
+        hashes."""
         parts = map(part_hash_sql, self._types, map(quote_identifier, self._table.shard_key))
         return ", ".join([shard, *parts, *(key.row_hash for key in self._unique)])
 

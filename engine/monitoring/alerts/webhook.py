@@ -51,7 +51,7 @@ class _NoRedirects(HTTPRedirectHandler):
 
     def redirect_request(self, *_: Any, **__: Any) -> None:
         """Refuse the redirect, so that urllib raises HTTPError."""
-        return None
+        return
 
 
 class Webhook:

@@ -57,6 +57,7 @@ def decorrelate(query: Query) -> Query:
 
 def _inlined(query: Query) -> Query:
     """Inline each CTE that is read exactly once, and drop those that are never read."""
+
     def references(node: Node) -> list[str]:
         if isinstance(node, Reference):
             return [node.name]

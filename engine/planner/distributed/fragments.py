@@ -64,6 +64,7 @@ def _within(top: Node) -> Iterator[Node]:
 
 class _Cutter:
     """A `_Cutter` splits one placed query at its exchanges, and writes each fragment as SQL."""
+
     def __init__(self, query: Query, environment: Environment, estimator: Estimator | None) -> None:
         self._query = query
         self._environment = environment

@@ -273,6 +273,7 @@ class Aggregate(Unary):
     @property
     def is_deterministic(self) -> bool:
         """Return whether input order cannot affect the result, as it can for float sums, `first` or collated keys."""
+
         def is_exact(column: Column, call: Call) -> bool:
             if call.name in ("sum", "avg"):
                 return call.arguments[0].type not in ("", "FLOAT", "DOUBLE")

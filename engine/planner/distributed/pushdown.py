@@ -86,6 +86,7 @@ def transparent_columns(node: Unary) -> frozenset[Column] | None:
 
 class _Pushdown:
     """A `_Pushdown` pushes the filters of one query toward its scans, and records those that reach each CTE."""
+
     def __init__(self) -> None:
         self.uses: dict[str, list[list[Expr]]] = {}
         """These are the conditions at each reference to a CTE, expressed over the CTE's columns."""

@@ -74,6 +74,7 @@ def read_query(text: str, environment: Environment, columns: Columns) -> Query:
 
 class _Reader:
     """This recursive descent parser turns the SQL of one exported plan into relational operators."""
+
     def __init__(self, tokens: Tokens, environment: Environment, columns: Columns) -> None:
         self._tokens = tokens
         self._environment = environment

@@ -245,8 +245,8 @@ class SessionSettings:
             )
 
     def _own(self, folded: str) -> str:
-        """Return the value that the session itself has set, or "". A locked value may hide it until the role changes.
-        """
+        """Return the value that the session itself has set, or "". A locked value may hide it until the role
+        changes."""
         values = self._session().context.security.values
         return (values.get(folded) if "." in folded else self.get(folded)) or ""
 

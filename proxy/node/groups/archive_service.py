@@ -183,6 +183,7 @@ class ArchiveService:
 
     def _configure(self, gateway: Gateway, wanted: dict[str, Any]) -> None:
         """Apply the archive settings that differ. Raises a retryable error if another change is in progress."""
+
         def changes() -> dict[str, Any]:
             now = asdict(gateway.catalog.archive)
             return {name: value for name, value in wanted.items() if value != now[name]}

@@ -36,6 +36,7 @@ _OF = "a vector"
 
 class _Form(IntEnum):
     """A `_Form` is the physical layout of a serialized vector, numbered as in DuckDB."""
+
     FLAT = 0
     CONSTANT = 2
     DICTIONARY = 3

@@ -119,6 +119,7 @@ def _unsettled(
     gateway: Gateway, tables: list[DistributedTable], *, has_locks: bool
 ) -> DistributedTable | None:
     """Return the first table with a pending schema change or an outdated view to wait for, or None."""
+
     def is_changing(one: DistributedTable) -> bool:
         return one.change is not None and not (has_locks and _is_compatible(one.change))
 

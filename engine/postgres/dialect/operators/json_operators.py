@@ -156,6 +156,7 @@ def _by_steps(steps: Sequence[str | None] | None) -> Extraction | None:
 
 def _by_path(path: Operand) -> Extraction:
     """Return an extraction that follows an array of JSON keys and indexes, as `#>` does."""
+
     def write(document: str, steps: str) -> str:
         return bind(f"json_array({document})", "__root", f"(__root -> {_pointer(steps, is_strict=False)})")
 

@@ -157,8 +157,8 @@ class _Statement:
         self.has_rules = False
 
     def pending(self) -> list[str]:
-        """Translate the statement with the types known so far, and return the keys of the operands that still need one.
-        """
+        """Translate the statement with the types known so far, and return the keys of the operands that still need
+        one."""
         self._written = self._rewritten(None, with_nulls=False)
         return list(dict.fromkeys(self.probed))
 
@@ -326,8 +326,8 @@ class _Statement:
         return None
 
     def _may_apply(self, rule: Rule, call: Call) -> bool:
-        """Return whether a rule could match a call, judging by the dialect, its condition and the types known so far.
-        """
+        """Return whether a rule could match a call, judging by the dialect, its condition and the types known so
+        far."""
         if not (self._is_postgresql or rule.is_addition) or not rule.when(call):
             return False
         is_seen = any(one.family in rule.families for one in call.operands)
