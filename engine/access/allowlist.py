@@ -24,6 +24,7 @@ SETTINGS = (
         statement_timeout lock_timeout transaction_timeout idle_in_transaction_session_timeout
         default_transaction_isolation default_transaction_read_only default_table_strategy dialect consistency fast_path
         max_staleness failover_timeout slow_query_threshold slow_query_values result_cache result_cache_size
+        view_rewrite
         cluster_name replication_mode heartbeat_interval failure_timeout absence_timeout replica_lag_limit read_balancer
         recovery replicas
         application_name bytea_output client_encoding client_min_messages datestyle extra_float_digits intervalstyle

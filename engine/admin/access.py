@@ -13,9 +13,11 @@ from typing import Any
 
 from ..access.privileges import Privilege, TablePrivilege
 from ..access.verifiers import Verifier
+from ..errors import ProgrammingError
 from ..gateway.gateway import Gateway
 from ..gateway.results.result import Result
 from ..lazy import dataclass
+from ..parser.lexer import significant
 from ..types import Parameters, quote_identifier, quote_string
 from .sharding import Name, quoted_name
 from .system_tables.registry import LISTS
@@ -178,8 +180,11 @@ def _password(password: str | None) -> list[str]:
 
 
 def _privilege_list(rights: Any) -> str:
-    """Format privileges for GRANT. They are not quoted, and the parser rejects unknown ones."""
-    return str(rights) if isinstance(rights, str) else ", ".join(map(str, rights))
+    """Format privileges for GRANT. They cannot be quoted, so a text that could end the list is refused."""
+    listed = str(rights) if isinstance(rights, str) else ", ".join(map(str, rights))
+    if any(one.upper in ("ON", "TO", "FROM") for one in significant(listed)):
+        raise ProgrammingError(f'invalid list of privileges: "{listed}"', sqlstate="42601")
+    return listed
 
 
 def _target(on: Name | None) -> str:

@@ -1,7 +1,7 @@
 """This module applies a catalog from another node, and updates what local sessions see.
 
-After `follow`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of the new
-catalog. A replica never allocates sequence values. `replay.py` applies the shards' contents from the same Raft log.
+After `apply_catalog`, the gateway has exactly the tables, views, macros, types, schemas, sequences and comments of the
+new catalog. A replica never allocates sequence values. `replay.py` applies the shards' contents from the same Raft log.
 """
 
 from __future__ import annotations

@@ -46,7 +46,7 @@ Checksums = Mapping[TablePart, Checksum]
 def checksum(connection: duck.Connection, table: str, columns: Sequence[Column]) -> Checksum:
     """Return the checksum of the rows that a connection sees. Raises errors.Error.
 
-    The connection must have the settings of `settle`, and `table` must be a fully qualified, quoted name.
+    The connection must have the settings of `apply_baseline`, and `table` must be a fully qualified, quoted name.
     """
     ((rows, total),) = duck.rows(connection, _sql(table, columns))
     return Checksum(rows, total % (1 << 64))

@@ -419,7 +419,7 @@ def _read_decimal(kind: Type, value: Any) -> Decimal:
     if not kind.numbers:
         return read
     precision, scale = kind.numbers[0], kind.numbers[1] if len(kind.numbers) > 1 else 0
-    if not read.is_finite() or abs(read) >= Decimal(10) ** (precision - scale):
+    if not read.is_finite() or read.copy_abs() >= Decimal(10) ** (precision - scale):
         raise DataError(f"{value} is out of range for DECIMAL({precision},{scale})", sqlstate="22003")
     if -read.as_tuple().exponent > scale:  # type: ignore[operator]  # finite, so it is a number
         raise DataError(f"{value} has more than {scale} digits after the decimal point", sqlstate="22003")

@@ -84,7 +84,7 @@ class BackgroundTasks:
         self._looking: PeriodicTask | None = None
         self._repeating: list[PeriodicTask] = []
         self.watchers: list[Callable[[], None]] = []
-        """`record_write` calls these callbacks."""
+        """`wake_tasks` calls these callbacks."""
 
     def start(self) -> None:
         """Start the tasks with the last known members and settings, since the store may be unavailable."""
@@ -101,9 +101,9 @@ class BackgroundTasks:
         self._repeating = [self._looking, PeriodicTask("health", self._health.look, _HEALTH_S)]
         if self._coordination.server() is None:
             self._repeating.append(PeriodicTask("coordination", self._maintain_store, _STORE_S))
-        self._links.on_loss = self.record_write
+        self._links.on_loss = self.wake_tasks
 
-    def record_write(self) -> None:
+    def wake_tasks(self) -> None:
         """Wake the tasks because a link has failed or this node's role or state has changed. This never blocks."""
         if self._looking is not None:
             self._looking.wake()
@@ -147,7 +147,7 @@ class BackgroundTasks:
         if status.leader is not None and not status.leads and self._links.is_lost(status.leader):
             self._replica.journal.driver.lose_contact(status.leader)
         for member in members:
-            if status.leader not in (None, member.number) and self.detector.is_unspecified(member.number):
+            if status.leader not in (None, member.number) and self.detector.is_silent(member.number):
                 self._give_up(member.number)
         self.leadership.look(own)
         self._advise_logs()

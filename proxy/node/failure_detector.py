@@ -74,14 +74,14 @@ class FailureDetector:
         heard = self._reports.heard().get(number)
         return heard is not None and self._silence_s(heard.heard_s) < self._state.settings.absence_timeout_s
 
-    def is_unspecified(self, number: int, for_s: float = _SILENT_S) -> bool:
+    def is_silent(self, number: int, for_s: float = _SILENT_S) -> bool:
         """Return whether another node that was heard from before has been silent for more than `for_s`."""
         heard_s = self._links.last_heard_s(number)
         return number != self._me and heard_s is not None and self._silence_s(heard_s) > for_s
 
     def answers(self, number: int) -> bool:
         """Return whether a node was heard from recently enough for statements to rely on it."""
-        return self.is_there(number) and not self.is_unspecified(number, _GONE_S)
+        return self.is_there(number) and not self.is_silent(number, _GONE_S)
 
     def slack_s(self) -> float:
         """Return how much longer than `failure_timeout` a node may be silent while its connections are open."""
@@ -94,9 +94,7 @@ class FailureDetector:
         return all(
             number in heard
             and heard[number].report.protocol_version >= PROTOCOL_VERSION
-            and not (
-                heard[number].report.is_full or self._links.is_lost(number) or self.is_unspecified(number)
-            )
+            and not (heard[number].report.is_full or self._links.is_lost(number) or self.is_silent(number))
             for number in numbers
         )
 

@@ -139,7 +139,7 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
         duties = _attach_cluster(member, sessions[0], ending)
         running.callback(duties.close)
         duties.leadership.is_serving = not member.has_come_back
-        member.data.on_role = duties.record_write
+        member.data.on_role = duties.wake_tasks
         told[0].know(member.data.replica, duties)
         processes = options.processes
         if options.group_program:
@@ -176,13 +176,13 @@ def _run(options: NodeOptions, announce: Announce) -> bool:
             ending.begin(server)
             sessions[0].serve(server)
             duties.leadership.is_serving = True
-            duties.record_write()
+            duties.wake_tasks()
 
         def end() -> None:
             """Hand over leadership of the database and the coordination store before a graceful stop."""
             if ending.reason is None:
                 duties.leadership.is_serving = False
-                duties.record_write()
+                duties.wake_tasks()
                 with suppress(OperationalError):
                     if member.data.replica.is_primary:
                         duties.leadership.hand_over(None, _HAND_OVER_S)

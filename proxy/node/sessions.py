@@ -241,7 +241,7 @@ class NodeSession(RemoteSession):
         return Result(columns, end["tag"], rows=rows, rowcount=end["rows"], kept_rows=len(rows))
 
     def hand_in(self, rows: pa.RecordBatch | None) -> None:
-        """Upload rows, which the next statement reads as the table HANDED_IN. None discards the uploaded rows."""
+        """Upload rows, which the next statement reads as the table INPUT_ROWS. None discards the uploaded rows."""
         if rows is None:
             self.set_aside()  # Else both ends might wait for the other one to read.
             self._unconfirmed_bytes = None
@@ -266,7 +266,7 @@ class NodeSession(RemoteSession):
         return Offer(self.place, name, *(sizes[0] if sizes else ()))
 
     def take(self, request: Execute, offers: Sequence[Offer], part: int) -> None:
-        """Run a remote statement that reads one part of each offer as the table HANDED_IN. Raises errors.Error."""
+        """Run a remote statement that reads one part of each offer as the table INPUT_ROWS. Raises errors.Error."""
         named = [{"place": offer.place, "name": offer.name} for offer in offers]
         self._exchanging({"take": named, "part": part}, request)
 

@@ -32,6 +32,8 @@ def aggregate_without_subquery(analysis: Analysis, binder: Binder) -> bool:
     inner, name = sources[0].this, sources[0].alias.lower()
     if not isinstance(inner, exp.Select) or set_args(inner) - _WITHIN or not inner.args.get("from_"):
         return False
+    if sources[0].alias_column_names:
+        return False
     given = _subquery_outputs(inner, binder)
     columns = binder.describe(analysis.text)
     if given is None or columns is None or len(columns) != len(select.expressions):

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from ...errors import NotSupportedError, ProgrammingError
 from ...gateway.results.result import Result
 from ...parser.lexer import Kind, Lexeme
+from ...parser.setting_values import is_on
 from ...parser.words import Words
 from ...types import Column, Parameters, quote_identifier, quote_string
 from ..statement import Statement, refuse_parameters
@@ -226,7 +227,7 @@ def _set_transaction(state: ConfiguredClient, name: str, values: list[str] | Non
     """Return a statement that sets `transaction_isolation` or `transaction_read_only` through SET TRANSACTION."""
     value = ", ".join(values or [])
     if name == "transaction_read_only":
-        value = "READ ONLY" if value.lower() in ("on", "true", "yes", "1") else "READ WRITE"
+        value = "READ ONLY" if values and is_on(name, value) else "READ WRITE"
     text = TRANSACTION_SETTINGS[name].format(value)
     return Change("SET", lambda: state.session.execute(text).close())
 

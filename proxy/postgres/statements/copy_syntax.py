@@ -216,6 +216,9 @@ def _options(given: dict[str, Any], *, is_in: bool) -> CopyOptions:
             sqlstate="22023",
             hint="Use text, csv or binary. COPY with a file supports the DuckDB formats.",
         )
+    for name in ("delimiter", "null", "quote", "escape", "encoding"):
+        if not isinstance(given.get(name, ""), str):
+            raise ProgrammingError(f"COPY {name} requires a string", sqlstate="42601", hint=_USAGE)
     given.pop("freeze", None)
     header = given.pop("header", "off")
     encoding = given.pop("encoding", None) or "utf-8"

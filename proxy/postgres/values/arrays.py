@@ -169,8 +169,8 @@ def _item(data: bytes, at: int) -> tuple[bytes | None, int]:
     if found[1] is not None:
         return _ESCAPED.sub(rb"\1", found[1]), found.end()
     plain = found[2].rstrip()
-    if plain.endswith(b"\\"):
-        plain += b" "  # Restore the escaped space that was stripped.
+    if (len(plain) - len(plain.rstrip(b"\\"))) % 2:
+        plain = found[2][: len(plain) + 1]  # Restore the escaped blank that was stripped.
     return None if plain.upper() == b"NULL" else _ESCAPED.sub(rb"\1", plain), found.end()
 
 

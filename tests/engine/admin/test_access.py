@@ -64,6 +64,7 @@ def test_rights_are_given_and_taken(database: Database, session: Session) -> Non
     database.access.create_role("staff")
     database.access.grant([Privilege.MONITOR, Privilege.READ_FILES], "ada")
     database.access.grant([TablePrivilege.SELECT, "INSERT"], "PUBLIC", on='"Old Orders"')
+    assert sqlstate_of(lambda: database.access.grant("ALL ON SYSTEM TO ada --", "staff")) == "42601"
     database.access.add_member("staff", "ada")
     assert [dataclasses.astuple(one) for one in database.access.grants()] == [
         ("ada", "MONITOR", "SYSTEM", None, None),

@@ -90,6 +90,7 @@ def test_a_moment_that_python_lacks_stays_the_text_that_it_is(kind: str, text: s
         ("DOUBLE", 0.1 + 0.2, math.inf),
         ("DOUBLE", -0.0, 5e-324),
         ("DECIMAL(38,10)", Decimal("1.2000000000"), Decimal("-" + "9" * 28 + ".0000000001")),
+        ("DECIMAL(38,0)", Decimal(1), Decimal("9" * 38)),
         ("DATE", date(2026, 1, 31), "0044-03-15 (BC)"),
         ("TIMESTAMP_NS", datetime.fromisoformat("2026-01-31 01:02:03"), "2026-01-31 01:02:03.123456789"),
         ("BLOB", b"\0\xff", b""),

@@ -31,7 +31,7 @@ def _primary_of(
         reports=SimpleNamespace(heard=dict),
         state=SimpleNamespace(members=members, texts={}, settings=SimpleNamespace(absence_timeout_s=5.0)),
         detector=SimpleNamespace(answers=lambda number: number == 1, is_full=lambda _: False),
-        office=SimpleNamespace(hand_over=hand_over),
+        leadership=SimpleNamespace(hand_over=hand_over),
         coordinator=lambda: 1,
     )
     journal = SimpleNamespace(driver=SimpleNamespace(status=lambda: status))
@@ -67,7 +67,7 @@ def test_a_repair_is_done_when_the_node_has_begun_anew_and_not_before() -> None:
     primary = replace(report("n1"), is_primary=True, behind_bytes={"2": 0})
     node.heard[1] = ReceivedReport(primary, time.monotonic())
     duties: Any = SimpleNamespace(
-        reports=node.reports, state=node.state, detector=node.detector, vacancy=node.primary_monitor
+        reports=node.reports, state=node.state, detector=node.detector, primary_monitor=node.primary_monitor
     )
     played: Any = None
     cluster = NodeCluster(node.links, node.replica, played, played, duties, played, played, played)

@@ -36,7 +36,7 @@ def test_who_has_said_nothing_for_long_is_gone_and_stays_so_behind_a_pause(
     node.links.last_heard_s = lambda _: since_s
 
     def is_gone() -> bool:
-        return node.detector.is_unspecified(2) and not node.detector.is_there(2)
+        return node.detector.is_silent(2) and not node.detector.is_there(2)
 
     assert is_gone()
     a_minute_later(monkeypatch, "failure_detector")

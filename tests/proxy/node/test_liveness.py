@@ -33,7 +33,7 @@ def test_a_store_that_was_set_back_just_now_does_not_remove_a_node() -> None:
         me=SimpleNamespace(name="n1", id="id1", number=1), learn=lambda *_: None, serve=lambda *_: None
     )
     directory: Any = SimpleNamespace(addresses={1: me.address}, leave=lambda: None)
-    coordination: Any = SimpleNamespace(store=store, members=members, check=check, attending=attending)
+    coordination: Any = SimpleNamespace(store=store, members=members, check=check, presence=attending)
     with LivenessAnnouncer(directory, links, coordination, address=me.address, removed=removed.append):
         until(lambda: bool(removed or attended))
     assert removed == []

@@ -20,7 +20,7 @@ def overview(node: Played) -> Overview:
         reports=node.reports,
         state=node.state,
         detector=node.detector,
-        vacancy=node.primary_monitor,
+        primary_monitor=node.primary_monitor,
         coordinator=lambda: 2,
     )
     return Overview(node.replica, duties)

@@ -43,6 +43,7 @@ def test_the_subquery_is_taken_away(over: Bench, sql: str) -> None:
         "SELECT count(*) FROM (SELECT city, max(id) FROM people GROUP BY city)",
         "SELECT sum(n) FROM (SELECT rank() OVER (ORDER BY id) AS n FROM people)",
         "SELECT max(id) FROM (SELECT * FROM people)",
+        "SELECT max(id) FROM (SELECT id, price FROM people) AS s(price, id)",
         "SELECT v + 1 FROM (SELECT id AS v FROM people)",
         "SELECT v, count(*) FROM (SELECT id AS v FROM people) GROUP BY v ORDER BY v + 1",
         "SELECT max(v) FROM (SELECT (SELECT max(line) FROM lines) AS v FROM people)",

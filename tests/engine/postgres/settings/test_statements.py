@@ -310,3 +310,9 @@ def test_set_config_sets_what_it_reports(client: Client) -> None:
 def test_a_computed_name_is_never_taken_for_its_first_part(client: Client) -> None:
     client.run("SET my.a = 'one'")
     assert client.error("SELECT 1, current_setting('my.a' || 'b')").sqlstate == "22023"
+
+
+def test_any_spelling_of_true_makes_a_transaction_read_only(client) -> None:
+    client.query("BEGIN")
+    client.query("SET transaction_read_only = 't'")
+    assert client.value("SHOW transaction_read_only") == "on"
