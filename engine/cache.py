@@ -30,6 +30,7 @@ class BoundedCache(OrderedDict[_K, _V]):
                 self.popitem(last=False)
 
     def clear(self) -> None:
+        """Remove all entries, under the lock that assignments take."""
         with self._lock:
             super().clear()
 

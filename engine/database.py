@@ -139,7 +139,7 @@ class Database:
 
     @cached_property
     def descriptions(self) -> Descriptions:
-        """Return the cache of statement descriptions that the sessions share."""
+        """Return the shared cache of statements' parameter types and result columns."""
         from .commands.describe import Descriptions
 
         return Descriptions()
@@ -161,7 +161,10 @@ class Database:
             return session
 
     def _resume(self) -> None:
-        """Resume an embedded database's background work. A cluster node does this when it starts serving."""
+        """Resume compaction and, outside a cluster, alerts, resharding, subscriptions and jobs.
+
+        A cluster node resumes the latter when it starts serving.
+        """
         self.gateway.compactor.wake_for_sorted()
         if self.gateway.transactions.cluster_log is None:
             if self.catalog.alerts.defined:
@@ -301,7 +304,10 @@ class Database:
         return session
 
     def _internal_session(self, client: Client) -> PrimarySession:
-        """Open an internal session that works on behalf of another session. No rows are uploaded to it."""
+        """Open a session that works for another one, and is left out of the statement statistics.
+
+        No rows are uploaded to it.
+        """
         session = self.session(client)
         session.is_counted = False
         return cast("PrimarySession", session)

@@ -51,7 +51,7 @@ class _Inherited:
 
 
 def _do_nothing() -> None:
-    """Stand in for `close` of an object that a forked child has inherited."""
+    """Do nothing. This replaces `close` of an object that a forked child has inherited."""
 
 
 def _fork_error() -> InterfaceError:
@@ -65,7 +65,10 @@ def _fork_error() -> InterfaceError:
 
 
 def disable_inherited(thing: Any) -> None:
-    """Disable an object of the parent in a forked child. Release callbacks use this for unregistered objects."""
+    """Make an inherited object raise InterfaceError on use in a forked child, and never be freed.
+
+    Release callbacks use this for unregistered objects.
+    """
     import ctypes
 
     # The object must never be freed, even at exit: DuckDB would wait for threads that the child does not have.

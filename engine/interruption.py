@@ -38,7 +38,7 @@ _current: ContextVar[Running | None] = ContextVar("duckraft_running", default=No
 
 
 def _cpu_clock() -> int:
-    """Return the CPU clock of this thread, or the wall clock where another thread could not read that."""
+    """Return the id of this thread's CPU clock, or of the monotonic clock if the platform has none."""
     if hasattr(time, "pthread_getcpuclockid"):
         return time.pthread_getcpuclockid(threading.get_ident())
     return time.CLOCK_MONOTONIC
@@ -185,7 +185,7 @@ class Running:
             self._token = None
 
     def end(self) -> None:
-        """Finish the statement, so that a late cancel cannot affect the next one."""
+        """Finish the statement: ignore later cancels, release its admission slot and report its duration."""
         with self._lock:
             self._state, self._noticed_cpu_s = _State.OVER, None
             slot, self.slot = self.slot, None
@@ -248,7 +248,10 @@ class Running:
         self.note_commit()
 
     def note_commit(self, *, is_stoppable: bool = False) -> None:
-        """Record an irreversible step that has already happened. Unlike `decide`, this ignores a pending cancel."""
+        """Make the statement uncancelable, unless `is_stoppable`, after an irreversible step such as a commit.
+
+        Unlike `decide`, this ignores a pending cancel.
+        """
         self.was_decided = True
         if self._state is _State.STOPPABLE and not is_stoppable:
             self._become(_State.DECIDED)
@@ -269,7 +272,7 @@ class Running:
             return before
 
     def release(self, before: _State) -> None:
-        """Restore the state that the statement had before `hold`."""
+        """End a section without interrupts, restoring the cancellation state that `hold` returned."""
         with self._lock:
             self._holds -= 1
             self._state = before

@@ -101,7 +101,10 @@ class _Blueprint:
         self.made = self._class({**stand_ins, **own, "__slots__": fields})
 
     def complete(self, wanted: str) -> None:
-        """Replace a stand-in with the real attribute. Most classes only ever need `__init__`."""
+        """Generate a deferred dataclass method, and install it on the class in place of its placeholder.
+
+        `__init__` is generated alone, since most classes need nothing else. All others are generated together.
+        """
         found: dict[str, object]
         if wanted == "__init__":
             found = {wanted: _initializer(self.made, self._fields(), frozen=self._frozen)}

@@ -44,7 +44,10 @@ def restart(gateway: Gateway, recover: Callable[[], None]) -> None:
 
 
 def _close_instance(gateway: Gateway) -> None:
-    """Close the old instance with all its connections, which releases the files once no result reads them."""
+    """Abort the sessions' work and close the old DuckDB instance, to release the shard files.
+
+    Raises DirectoryInUseError if a statement still uses them after `RELEASE_WAIT_S`.
+    """
     ends_s = time.monotonic() + RELEASE_WAIT_S
     gateway.transactions.memory.attach(None, gateway.transactions.memory.setting)
     while True:

@@ -90,12 +90,15 @@ class SharedState(Protocol):
 
     @property
     def catalog(self) -> Catalog:
+        """Return the database's current catalog."""
         ...
     @property
     def plans(self) -> PlanCache:
+        """Return the plan cache that the sessions share."""
         ...
     @property
     def descriptions(self) -> Descriptions:
+        """Return the shared cache of statements' parameter types and result columns."""
         ...
 
 
@@ -147,13 +150,11 @@ class Session(StatementLifecycle, DeprecatedLookups):
         arrow: WantsArrow | None = None,
         written: str | None = None,
     ) -> Result:
-        """Run exactly one statement. Raises errors.Error.
+        """Run exactly one statement, and return its result. Raises errors.Error.
 
-        `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. The statement can read `rows` once, as
-        the table `storage.rows.INPUT_ROWS`. `arrow` decides from a query's columns whether to return Arrow (see
-        `Result.comes_as_arrow`); for a known single-shard query, only `query_start.Always` is honoured. `written` is
-        the client's original text if `sql` was derived from it; `sql` is then in DuckDB's dialect, whatever the
-        session's.
+        `parameters` is a sequence for `?` and `$1`, or a mapping for `$name`. `rows` can be read once, as the table
+        `INPUT_ROWS`. `arrow` decides from a query's columns whether to return Arrow; a known single-shard query honours
+        only `query_start.Always`. `written` is the client's text, if `sql` is its rewrite in DuckDB's dialect.
         """
         if self._closed:
             raise InterfaceError("the session is closed")
@@ -248,7 +249,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
     def _track(
         self, result: Result, running: Running, sql: str, parameters: Parameters, written: str
     ) -> None:
-        """End a statement whose result is complete, or let a streaming result end it."""
+        """Mark a statement as finished, or register its streaming result to do so after the last row."""
         execution = self.context.execution
         if not result.streaming:
             execution.rows = max(result.rowcount, result.kept_rows)
@@ -360,10 +361,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         )
 
     def resolution(self, sql: str, *, only_names: bool = False) -> Translation | None:
-        """Rewrite SQL to be independent of this session, or return None if it already is. Raises errors.Error.
-
-        `only_names` is passed to `Resolver.resolved`.
-        """
+        """Rewrite SQL to need no session search path or settings. None means unchanged. Raises errors.Error."""
         context = self.context
         is_usual = context.search_path is None and not context.kept
         if self.client.node or (
@@ -429,7 +427,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return translation(self.context, sql, parameters)
 
     def _to_bind(self, sql: str) -> str:
-        """Rewrite SQL that uses the dialect's additions so that DuckDB can bind it now. Raises errors.Error."""
+        """Return SQL with PostgreSQL-only syntax and names rewritten for DuckDB to bind. Raises errors.Error."""
         from .postgres.dialect.translation import in_duckdb
 
         if self.context.has_own_state:
@@ -584,7 +582,7 @@ class Session(StatementLifecycle, DeprecatedLookups):
         return self._closed
 
     def set_aside(self) -> None:
-        """Detach the previous statement's open result from the session's connections."""
+        """Free the session's connections from the previous statement's result, which stays readable."""
         self.resume()
         self._results.set_aside()
 

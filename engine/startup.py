@@ -21,9 +21,9 @@ from .storage.duck_errors import mentions_memory
 def open_gateway(
     path: Path | None, shards: int | None, instance_of: Callable[[], duck.Connection]
 ) -> Gateway:
-    """Open or create the database at `path`, or in memory if it is None. Raises errors.Error.
+    """Open or create the database at `path` (None: in memory), and return the state that its sessions share.
 
-    `instance_of` returns the DuckDB instance that `gateway/instance.py` has opened.
+    `instance_of` returns the DuckDB instance that `gateway/instance.py` has opened. Raises errors.Error.
     """
     if shards is not None:
         from .sharding.hash import MAX_SHARDS, check_shard_count

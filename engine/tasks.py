@@ -33,7 +33,7 @@ Task = Generator[Wait, None, _T]
 
 
 def complete(task: Task[_T]) -> _T:
-    """Run the rest of a task in this thread, and return its result."""
+    """Run a generator-based task to its end, blocking this thread, and return its result."""
     try:
         while True:
             next(task)
@@ -45,9 +45,9 @@ def complete(task: Task[_T]) -> _T:
 
 
 def complete_all(tasks: Sequence[Task[_T]]) -> list[_T]:
-    """Run tasks in this thread, so that all have sent a request before any waits for its reply.
+    """Interleave generator-based tasks in this thread, and return their results in order.
 
-    The first errors.Error is raised when all have ended.
+    All send their request before any waits for its reply. The first errors.Error is raised when all have ended.
     """
     results: dict[Task[_T], _T] = {}
     errors: list[Error] = []
@@ -109,7 +109,10 @@ class Signal:
             self.set()
 
     def ready(self) -> Task[None]:
-        """Yield to the scheduler until the signal is set, or else BLOCKING, before the caller calls `wait`."""
+        """Suspend the calling task until the signal is set, so that `wait` does not block an event loop.
+
+        If the task is resumed earlier, this yields BLOCKING, which moves it to a thread.
+        """
         if not self.is_set:
             yield self.subscribe
         if not self.is_set:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 def access_to_json(access: Access) -> dict[str, Any]:
-    """Encode an `Access` as a JSON object."""
+    """Encode a database's roles, grants, owners and row-level security as a JSON object."""
     made = {"made": access.made} if access.made else {}
     secured = [{"object": list(key), **asdict(one)} for key, one in sorted(access.row_security.items())]
     return {
@@ -38,7 +38,7 @@ def access_to_json(access: Access) -> dict[str, Any]:
 
 
 def access_from_json(value: Any) -> Access:
-    """Decode the output of `access_to_json`. Raises ValueError, KeyError or TypeError."""
+    """Decode roles, grants, owners and row-level security from JSON. Raises ValueError, KeyError or TypeError."""
     grants: dict[Object, dict[str, frozenset[TablePrivilege]]] = {}
     for each in _list(value["grants"]):
         granted = grants.setdefault(_object(each["object"]), {})

@@ -49,7 +49,10 @@ def guarded_search_path(search_path: str) -> str:
 
 @cached_by_text
 def check(sql: str) -> None:
-    """Raise ProgrammingError if a statement names a function that reads files by its full name."""
+    """Raise ProgrammingError (42501) if SQL qualifies a file-reading function, as in `main.read_csv`.
+
+    Such a name would bypass the macros that block file reads.
+    """
     folded = sql.lower()
     if not any(stem in folded for stem in _STEMS) or not any(name.search(folded) for name in _NAMES):
         return

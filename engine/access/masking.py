@@ -78,7 +78,10 @@ def _has_sign(lowered: str) -> bool:
 
 
 def masked(sql: str) -> str:
-    """Return the text with each possible secret replaced by `MASK`."""
+    """Return SQL text with each possible password or key replaced by `'***'`.
+
+    Unless it is a query or DML without any sign of a secret, it is also cut to `_LONGEST` characters.
+    """
     if is_plain(sql):
         return sql
     text = sql[:_LONGEST]

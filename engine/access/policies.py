@@ -23,7 +23,7 @@ class Policy:
 
     @property
     def expressions(self) -> list[str]:
-        """Return the policy's non-empty expressions."""
+        """Return the SQL of the policy's USING and WITH CHECK conditions, omitting absent ones."""
         return [one for one in (self.using, self.check) if one]
 
 
@@ -48,7 +48,7 @@ class RowSecurity:
         return replace(self, policies=tuple(sorted(kept, key=lambda one: one.name)))
 
     def with_renamed_column(self, old: str, new: str) -> RowSecurity:
-        """Rename a column in the conditions. DDL has ensured that no subquery names it."""
+        """Return a copy with a column renamed in all policies. DDL has ensured that no subquery names it."""
         names = {old: quote_identifier(new)}
         renamed = (
             replace(one, using=with_columns(one.using, names), check=with_columns(one.check, names))
@@ -57,7 +57,7 @@ class RowSecurity:
         return replace(self, policies=tuple(renamed))
 
     def with_role_names(self, names: Mapping[str, str]) -> RowSecurity:
-        """Rename the roles of the policies, and remove those that are not in the mapping."""
+        """Return a copy whose policies' roles are renamed by a mapping. Unmapped roles are left out."""
         renamed = (
             replace(one, roles=tuple(names[role] for role in one.roles if role in names))
             for one in self.policies

@@ -140,7 +140,7 @@ class Access:
         return self.roles.get(name.lower())
 
     def find_same(self, name: str, identity: str) -> Role | None:
-        """Return the role of this name if it has the given identity, or else None."""
+        """Return the role of this name and unique id, or None if it is gone or another role has its name."""
         found = self.find(name)
         return found if found is not None and found.identity == identity else None
 
@@ -192,7 +192,10 @@ class Access:
         return [self.roles[one] for one in self.acting_as(name) if one in self.roles]
 
     def statement_limit_ms(self, name: str) -> int | None:
-        """Return the lowest statement limit of a role and its groups, or None. Superusers have no limit."""
+        """Return the shortest statement time limit of a role and those that it inherits from.
+
+        None means no limit, as for superusers.
+        """
         known = () if self.is_superuser(name) else self._with_groups(name)
         return min((role.statement_limit_ms for role in known if role.statement_limit_ms), default=None)
 
@@ -241,11 +244,11 @@ class Access:
         }
 
     def columns_of(self, table: Object) -> list[Object]:
-        """Return the columns of a table that have grants."""
+        """Return the keys of the column-level grants of a table, one per column that has any."""
         return [one for one in self.grants if one[1:] == table[1:] and _whole(one) == table != one]
 
     def is_subject(self, name: str, table: Object) -> bool:
-        """Return whether the policies of a table apply to a role."""
+        """Return whether a table's row-level security is enabled and a role is not exempt from it."""
         security, role = self.row_security.get(table), self.find(name)
         if (
             security is None
@@ -279,7 +282,7 @@ class Access:
         return "" if self.is_superuser(name) else name
 
     def with_row_security(self, table: Object, security: RowSecurity) -> Access:
-        """Replace the row-level security of a table or view."""
+        """Return a copy with new row-level security flags and policies for a table or view."""
         changed = {**self.row_security, table: security}
         return replace(self, row_security={key: one for key, one in changed.items() if one != RowSecurity()})
 
@@ -450,12 +453,12 @@ class Access:
 
 
 def column_of(table: Object, name: str) -> Object:
-    """Return the object under which a column has its grants."""
+    """Return the (kind, schema, table) key under which a column's grants are stored."""
     return COLUMN + name.lower(), *table[1:]
 
 
 def _whole(target: Object) -> Object:
-    """Return the table of a column, and any other object itself."""
+    """Return the grant key of a column's table, given the column's. Other keys are returned unchanged."""
     return (RELATION, *target[1:]) if target[0].startswith(COLUMN) else target
 
 

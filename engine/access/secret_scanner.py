@@ -59,7 +59,7 @@ class _Next(Enum):
 
 
 def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
-    """Return the indexes of the lexemes that must be masked."""
+    """Return the indexes of the SQL tokens, including comments, that may hold passwords or keys."""
     significant = [index for index, lexeme in enumerate(lexemes) if lexeme.kind is not Kind.COMMENT]
     hidden: set[int] = set()
     guarded: set[int] = set()
@@ -80,7 +80,7 @@ def hidden_parts(text: str, lexemes: Sequence[Lexeme]) -> set[int]:
 
 
 def _statements(text: str, lexemes: _Lexemes) -> Iterator[tuple[int, int]]:
-    """Yield the start and end index of each statement."""
+    """Yield the start and end token index of each statement, even where a semicolon seems to be missing."""
     start = 0
     for index, lexeme in enumerate(lexemes):
         if lexeme.text == ";":
@@ -163,7 +163,10 @@ def _skip_prefix(lexemes: _Lexemes) -> int:
 
 
 def _choose_ddl_finder(lexemes: _Lexemes, index: int) -> tuple[Callable[[_Lexemes, int], _Hidden], int]:
-    """Return the secret finder and its start index for CREATE or ALTER. The object's name stays visible."""
+    """Return the function that finds the secrets of a CREATE or ALTER, and the token at which it starts.
+
+    The object's name stays visible.
+    """
     while index < len(lexemes) and lexemes[index].upper in verbs.MODIFIERS:
         index += 1
     if index >= len(lexemes):
@@ -183,7 +186,7 @@ def _choose_ddl_finder(lexemes: _Lexemes, index: int) -> tuple[Callable[[_Lexeme
 
 
 def _secrets_in_data(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Yield the secrets of a data statement, whose values are shown unless they look like credentials."""
+    """Yield the indexes of the tokens to mask in a query or DML: only values that look like credentials."""
     end = first
     for index, lexeme in enumerate(lexemes):
         if index < end:
@@ -214,7 +217,7 @@ def _opening_of_config(lexemes: _Lexemes, index: int) -> int | None:
 
 
 def _secrets_in_alert(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Yield the secrets of an alert definition.
+    """Yield the indexes of the tokens to mask in CREATE or ALTER ALERT.
 
     A string after a word is shown only if that word is known to be safe.
     """
@@ -226,7 +229,10 @@ def _secrets_in_alert(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _secrets_in_setting(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Yield the value of SET, PRAGMA or CALL, unless the name is known to be safe or the value is a constant."""
+    """Yield the token indexes of the value to mask in SET, PRAGMA or CALL.
+
+    The value stays visible if the name is known to be safe, or it is a parameter or a keyword such as TRUE.
+    """
     while first < len(lexemes) and lexemes[first].upper in verbs.SCOPES:
         first += 1
     value = first
@@ -256,7 +262,7 @@ def _secrets_in_setting(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _secrets_in_path(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Yield the secrets of statements like ATTACH, which have a path, shown unless it has credentials, and options."""
+    """Yield the indexes of the tokens to mask in ATTACH and the like: unsafe options, or a path with credentials."""
     while first < len(lexemes) and (
         lexemes[first].upper in verbs.MODIFIERS or lexemes[first].upper == "DATABASE"
     ):
@@ -265,7 +271,7 @@ def _secrets_in_path(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _secrets_in_copy(lexemes: _Lexemes, first: int) -> _Hidden:
-    """Yield the secrets of COPY, which consists of a table or query, a path and options."""
+    """Yield the indexes of the tokens to mask as secrets in the query, path and options of COPY."""
     if [lexeme.upper for lexeme in lexemes[first : first + 2]] == ["FROM", "DATABASE"]:
         return  # This form contains only names.
     index = first
@@ -276,7 +282,7 @@ def _secrets_in_copy(lexemes: _Lexemes, first: int) -> _Hidden:
 
 
 def _secrets_in_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.OPTION) -> _Hidden:
-    """Yield the secrets of an option list. Only option names and values known to be safe are shown."""
+    """Yield the indexes of the tokens to mask in an option list: all but names and values known to be safe."""
     index = first
     while index < len(lexemes):
         lexeme, word = lexemes[index], lexemes[index].upper
@@ -329,7 +335,10 @@ def _secrets_in_options(lexemes: _Lexemes, first: int, expected: _Next = _Next.O
 
 
 def _expected_after_option(lexemes: _Lexemes, index: int) -> _Next | None:
-    """Return what is expected after an option name, or None if the word does not seem to be one."""
+    """Return what follows an option name: another option, a safe value, role names or a secret.
+
+    None means that the word does not seem to be an option name.
+    """
     word = lexemes[index].upper
     if word in allowlist.FLAGS:
         return _Next.OPTION
@@ -353,7 +362,7 @@ def _is_parameter(lexeme: Lexeme) -> bool:
 
 
 def _looks_safe(lexeme: Lexeme) -> bool:
-    """Return whether a supposedly safe value does not look like a misplaced secret."""
+    """Return whether a token may be shown: it has no sign of credentials, nor a quoted `=`, `@` or the like."""
     is_plain = lexeme.kind not in _TEXTS or _PLAIN.fullmatch(lexeme.text) is not None
     return is_plain and _CREDENTIALS.search(lexeme.text) is None
 

@@ -35,7 +35,10 @@ SCOPES = frozenset({"GLOBAL", "SESSION", "LOCAL", "VARIABLE", "CLUSTER", "PERSIS
 
 
 def closest_verb(word: str) -> str:
-    """Return the verb that a word most resembles, preferring guarded verbs, or the word itself if none is close."""
+    """Correct a misspelled SQL verb to the most similar known one, or return it unchanged if none is close.
+
+    Verbs of statements that may contain secrets are preferred.
+    """
     if word in GUARDED or word in DATA_VERBS or word in OBJECTS | SCOPES | MODIFIERS:
         return word
     guarded, likeness = _nearest(word, GUARDED)

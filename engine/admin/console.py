@@ -34,7 +34,10 @@ _QUERIES = _SETS | {"FROM", "WITH", "VALUES", "TABLE", "PIVOT", "UNPIVOT", "DESC
 
 
 def translated(sql: str) -> str:
-    """Return the SQL to run for a statement sent to `admin`. Raises ProgrammingError if it is not allowed there."""
+    """Check that the `admin` console database accepts a statement, and return the SQL to run.
+
+    Only SHOW DATABASES is rewritten. Raises ProgrammingError for a statement that is not allowed.
+    """
     lexemes = significant(sql)
     words = [lexeme.upper for lexeme in lexemes]
     is_databases = words[:2] == ["SHOW", "DATABASES"]

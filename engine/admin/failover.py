@@ -167,7 +167,10 @@ class Failover:
 
 
 def _leave(groups: Groups, node: NodeState) -> None:
-    """Remove a node from its groups' membership, if it may leave the cluster. Raises errors.Error."""
+    """Remove a drained or down node from each of its replication groups that has a primary.
+
+    Raises errors.Error, with 55006 for a live node that a group needs.
+    """
     states = [one for one in groups.states() if node.name in one.nodes]
     if node.is_present:
         for state in states:
@@ -196,7 +199,7 @@ def _check_dispensable(group: GroupState, node: str) -> None:
 
 
 def _strategy(text: str) -> str:
-    """Return the canonical form of a recovery strategy."""
+    """Normalize a node's recovery strategy to `immediate`, `manual` or `delayed …`. Raises ProgrammingError."""
     word, _, rest = text.strip().lower().partition(" ")
     if word in ("immediate", "manual") and not rest:
         return word

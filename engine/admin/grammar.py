@@ -110,7 +110,10 @@ _ARGUMENT_KIND_AFTER = {"=": "value", "WHEN": "expression"}
 
 
 def _parse(tokens: list[str], closing: str = "") -> tuple[tuple[_Node, ...], list[str]]:
-    """Parse notation up to `closing`, and return the nodes and the remaining tokens."""
+    """Parse the tokens of a command's syntax, such as `[A | B]`, up to the bracket `closing`.
+
+    Return the grammar nodes and the tokens after that bracket.
+    """
     options: list[tuple[_Node, ...]] = []
     nodes: list[_Node] = []
     while tokens and tokens[0] != closing:

@@ -84,7 +84,7 @@ class Monitoring(Alerting):
         return self._gateway.monitor.exposition().decode()
 
     def state(self) -> DatabaseState:
-        """Return a summary of the database's state."""
+        """Return the row of `duckraft.state`: run state, uptime, and session and transaction counts."""
         (row,) = LISTS["state"].contents(self._gateway)
         return DatabaseState(*row)
 

@@ -51,7 +51,7 @@ class Queries:
         return found
 
     def plan(self, sql: str, parameters: Parameters = None) -> Plan:
-        """Return the plan of a query, with its tier, routes and fragments. Raises errors.Error."""
+        """Return a query's plan without running it: the shards to read and their SQL. Raises errors.Error."""
         session = self._open()
         try:
             return session.plan(sql, parameters)

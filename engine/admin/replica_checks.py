@@ -49,7 +49,7 @@ class Difference:
 
     @classmethod
     def read(cls, text: str) -> Difference:
-        """Parse the text form in which a group reports a difference."""
+        """Parse a replica's checksum mismatch from the text that CHECK REPLICAS prints. Raises InternalError."""
         matched = _DIFFERENCE.fullmatch(text)
         if matched is None:
             raise InternalError(f"could not parse a replica difference reported by a group: {text}")
@@ -79,16 +79,17 @@ class ReplicaCheck:
 
     @property
     def result(self) -> str:
-        """Return `same`, `different` or `absent`."""
+        """Return `same` or `different` for the replica against its primary, or `absent` if it was not checked."""
         if self.differences is None:
             return "absent"
         return "different" if self.differences else "same"
 
 
 def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> list[ReplicaCheck]:
-    """Check each node's replica of the database. Raises OperationalError (57P03) without a primary.
+    """Compare each replica's table checksums with the primary's, and return a result per replica.
 
     With `is_group`, the database is a replication group, whose commit decision table is compared but not counted.
+    Raises OperationalError (57P03) without a primary.
     """
     found = {one.node: one for one in cluster.checksums(timeout_s)}
     nodes = cluster.nodes()
@@ -108,7 +109,10 @@ def check_database(cluster: Cluster, timeout_s: float, *, is_group: bool) -> lis
 
 
 def check_groups(groups: Groups, timeout_s: float) -> list[ReplicaCheck]:
-    """Check the replicas of all groups. Raises errors.Error, which names the group that failed."""
+    """Run CHECK REPLICAS in every replication group, and return each replica's comparison with its primary.
+
+    Raises errors.Error, which names the group that failed.
+    """
     states = groups.states()
     led = [state.name for state in states if state.primary is not None]
     answers = query_groups(groups, led, "CHECK REPLICAS", timeout_s)

@@ -191,7 +191,10 @@ class Replication:
         GroupRecords(cluster_of(self._gateway).store).drop(name)
 
     def _groups(self) -> Groups:
-        """Return the group service. Raises OperationalError (55000) outside a cluster or inside a group."""
+        """Return the service for replication groups.
+
+        Raises OperationalError (55000) without a cluster, or in a group.
+        """
         cluster_of(self._gateway)
         if self._gateway.groups is None:
             raise OperationalError("replication groups cannot be nested", sqlstate="55000")

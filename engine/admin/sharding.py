@@ -175,7 +175,7 @@ class Sharding:
         return self._placement(found, table.strategy.shard_of(values))
 
     def _find(self, name: Name) -> Table | DistributedTable:
-        """Return the local or distributed table of this name. Raises ProgrammingError (42P01)."""
+        """Return the catalog entry of the named table, distributed or not. Raises ProgrammingError (42P01)."""
         parts = _parts(name)
         found = self._gateway.find_table(parts) or self._gateway.find_grouped(parts)
         if found is None:
@@ -248,7 +248,7 @@ class Sharding:
 
 
 def _in_group(gateway: Gateway, one: DistributedTable, group: str) -> Placement:
-    """Return the placement of a distributed table's shard in a group."""
+    """Describe the shard that a replication group has of a table: its number, its keys and its nodes."""
     return Placement(
         one.table.schema,
         one.table.name,

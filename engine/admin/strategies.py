@@ -28,7 +28,7 @@ class Hash:
     nodes: Sequence[str] | None = None
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `SHARD BY HASH (…)` for CREATE TABLE, with any shard count and nodes."""
         nodes = "" if self.nodes is None else f" ON NODES ({name_list(self.nodes)})"
         return f"SHARD BY HASH ({_columns(self.key)}){_shards(self.shards)}{nodes}"
 
@@ -41,7 +41,7 @@ class ConsistentHash:
     shards: int | None = None
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `SHARD BY CONSISTENT HASH (…)` for CREATE TABLE, with any shard count."""
         return f"SHARD BY CONSISTENT HASH ({_columns(self.key)}){_shards(self.shards)}"
 
 
@@ -57,7 +57,7 @@ class Range:
     maxvalue: bool = True
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `SHARD BY RANGE (…)` for CREATE TABLE, with each shard's upper bound."""
         parts = [f"VALUES LESS THAN ({_values(self.key, bound)})" for bound in self.bounds]
         listed = ", ".join([*parts, "MAXVALUE"] if self.maxvalue else parts)
         return f"SHARD BY RANGE ({_columns(self.key)}) ({listed})"
@@ -72,7 +72,7 @@ class Directory:
     default: int | None = None
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `SHARD BY DIRECTORY (…)` for CREATE TABLE, with each shard's key values."""
         parts = [
             f"SHARD {number} VALUES ({', '.join(map(sql_literal, values))})"
             for number, values in self.shards.items()
@@ -88,7 +88,7 @@ class Evenly:
     shards: int | None = None
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `SHARD BY EVENLY`, the round-robin clause of CREATE TABLE, with any shard count."""
         return f"SHARD BY EVENLY{_shards(self.shards)}"
 
 
@@ -97,7 +97,7 @@ class Reference:
     """A reference table has one copy, which all shards share."""
 
     def clause(self) -> str:
-        """Return the sharding clause of CREATE TABLE."""
+        """Return `REFERENCE`, the clause of CREATE TABLE for a table that is not sharded."""
         return "REFERENCE"
 
 

@@ -77,7 +77,7 @@ class Transactions(Activity):
     def begin(
         self, isolation: Isolation | str = Isolation.READ_COMMITTED, *, read_only: bool = False
     ) -> OpenTransaction:
-        """Begin a transaction.
+        """Begin a transaction in a new session, and return the object that runs its statements and ends it.
 
         `isolation` is `read committed`, `repeatable read` or `serializable`. Raises ValueError for any other level.
         """

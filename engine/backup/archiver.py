@@ -95,7 +95,7 @@ class _Run:
 
     @property
     def relay(self) -> Relay:
-        """Return the relay, which tracks what the archive contains."""
+        """Return the object that spools and uploads the WAL, and tracks what the archive contains."""
         return self.shipper.relay
 
 
@@ -172,7 +172,10 @@ class Archiver:
         interruption.allow_cancel()
 
     def flush_groups(self) -> None:
-        """Flush the replication groups' archives, after they adopt the settings. This runs on the primary."""
+        """Wait until every replication group has the archive settings and has archived its commits so far.
+
+        This runs on the primary.
+        """
         for companion in self._gateway.shared(Companions):
             companion.flush()
 
@@ -195,18 +198,27 @@ class Archiver:
                 log.warning("could not start archiving: %s", error.message)
 
     def timeline(self) -> Timeline:
-        """Return the timeline that the database writes to. Raises errors.Error."""
+        """Return the archive timeline (a folder of WAL and backups) that the database writes to.
+
+        Raises errors.Error.
+        """
         run, settings = self._run, self._gateway.catalog.archive
         if not settings.location:
             raise _no_archive()
         return _timeline_of(settings) if run is None else run.timeline()
 
     def flush(self, timeout_s: float = 60.0) -> Segment:
-        """Wait on the primary until all commits acknowledged so far are archived. Raises errors.Error."""
+        """Wait until all commits acknowledged so far are archived, and return the last WAL segment.
+
+        This runs on the primary. Raises errors.Error.
+        """
         return self._active_run().shipper.flush(timeout_s)
 
     def back_up(self, *, is_whole: bool = False) -> BaseBackup:
-        """Take a base backup on the primary. With `is_whole`, it reuses no earlier pieces. Raises errors.Error."""
+        """Take base backups of the database and its replication groups, on the primary, and return the former.
+
+        With `is_whole`, no blocks of earlier backups are reused. Raises errors.Error.
+        """
         run = self._active_run()
         with suppress(Error):  # The backup itself reports the error.
             run.shipper.flush(CLOSE_S)
@@ -223,11 +235,14 @@ class Archiver:
         return cast("MergedLogs", source).at_rest()
 
     def status(self) -> Status:
-        """Return the archive's status, including its companions, without contacting the store."""
+        """Return the archive's lag, last backup and errors, combined with the replication groups' archives.
+
+        The object store is not contacted.
+        """
         return self._gateway.shared(Companions).combined_status(self.own_status())
 
     def own_status(self) -> Status:
-        """Return the archive's status for this database alone."""
+        """Return the archive's position, lag, last backup and errors, without the replication groups' archives."""
         run, settings = self._run, self._gateway.catalog.archive
         if run is None:
             return Status(settings.location, settings.timeline, error=self._failure)
@@ -269,7 +284,10 @@ class Archiver:
         return JournalSource(log.journal) if isinstance(log, ClusterLog) else self._gateway.merged_logs
 
     def _publish(self, settings: ArchiveSettings) -> None:
-        """Publish new settings. A new timeline's spool and WAL timestamps are set up before the catalog names it."""
+        """Save new archive settings in the catalog, ending the old timeline if they name a new one.
+
+        The new timeline's local spool and WAL timestamps are set up before the catalog names it.
+        """
         gateway, directory = self._gateway, self._directory()
         if settings.timeline in ("", gateway.catalog.archive.timeline):
             gateway.catalogs.publish(replace(gateway.catalog, archive=settings))
@@ -325,7 +343,10 @@ class Archiver:
         return run
 
     def _maintain(self, run: _Run) -> None:
-        """Run the background loop that checks the history, takes base backups and applies retention."""
+        """Take due base backups and delete expired ones in the background, until archiving of the timeline ends.
+
+        The loop also starts a new timeline if the archive has diverged from the database.
+        """
         pause_s, next_try_s, expired = POLL_S, 0.0, None
         while not run.ended.wait(POLL_S):
             with run.troubles.noted("history"):
@@ -380,7 +401,10 @@ class Archiver:
         return now_us() - base.end_us >= self._gateway.catalog.archive.backup_interval_s * 1e6
 
     def _back_up(self, run: _Run, *, is_whole: bool = False) -> BaseBackup:
-        """Run the chores, then take and return a base backup. It fails if this node stops archiving."""
+        """Run the callbacks that archive additional data, then take and return a base backup.
+
+        It fails if this node stops archiving meanwhile.
+        """
 
         def check() -> None:
             interruption.check()

@@ -74,7 +74,10 @@ class Backup:
         self._sent: list[str] = []
 
     def take(self, directory: Path, *, is_whole: bool = False) -> BaseBackup:
-        """Back up the database in a directory. With `is_whole`, no earlier piece is reused. Raises errors.Error."""
+        """Upload a data directory's shard files and catalog as a base backup, then record and return its manifest.
+
+        With `is_whole`, no blocks of earlier backups are reused. A failed upload is deleted. Raises errors.Error.
+        """
         try:
             base = self._take(directory, is_whole=is_whole)
         except BaseException:
@@ -151,7 +154,10 @@ class Backup:
 
     @contextmanager
     def _checkpointed(self, store: ShardStore, name: str) -> Iterator[int]:
-        """Checkpoint a shard, and yield the position that its file stays at. A busy shard is quiesced first."""
+        """Checkpoint a shard, and yield its log position while further checkpoints are deferred for a backup.
+
+        New transactions are paused if it stays busy. Raises OperationalError (55006) on timeout.
+        """
         next_quiesce_s = time.monotonic() + _BEFORE_QUIESCE_S
         with ExitStack() as quiesce:
             for _ in self._tries():
@@ -168,7 +174,10 @@ class Backup:
         )
 
     def _read(self, file: BinaryIO) -> Iterator[bytes]:
-        """Yield a file in pieces. Blocks that a concurrent load appends are not part of the checkpoint."""
+        """Yield a DuckDB file's header, then 2 MiB chunks up to its initial size.
+
+        Blocks that a concurrent load appends are not part of the checkpoint.
+        """
         size_bytes = os.fstat(file.fileno()).st_size
         yield file.read(_HEADER_BYTES)
         for at in range(_HEADER_BYTES, size_bytes, PIECE_BYTES):
@@ -197,7 +206,7 @@ class Backup:
 
 
 def fetch(timeline: Timeline, base: BaseBackup, directory: Path) -> None:
-    """Write the shards' files of a backup into a new data directory, durably. Raises errors.Error."""
+    """Download a base backup's shard files into a new directory, verify and fsync them. Raises errors.Error."""
 
     def get(piece: Piece) -> bytes:
         data = timeline.objects.get(piece.key)

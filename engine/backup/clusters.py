@@ -78,7 +78,10 @@ class ClusterArchive:
         threads: int | None = None,
         memory_limit: str | None = None,
     ) -> Restoration:
-        """Restore the cluster into a missing or empty directory."""
+        """Restore the database, its replication groups and cluster settings to one point in time.
+
+        The directory must be missing or empty. The result has the time reached and the number of commits replayed.
+        """
         held_back_by = ""
         if target == LATEST:
             target, held_back_by = self._latest()
@@ -141,9 +144,10 @@ class ClusterArchive:
     def _groups_at(
         self, time_us: int, outlines: Sequence[Outline], used: set[str]
     ) -> dict[GroupOutline, tuple[Timeline, BaseBackup]]:
-        """Choose a timeline and base backup for each group. `used` has the lowercase names of the required groups.
+        """Return the timeline and base backup from which each replication group can be restored to a time.
 
-        A group is recorded shortly after it is created, so later outlines are consulted too.
+        Raises DataError if a group in `used` (lowercase names) has none. A group is recorded shortly after it is
+        created, so later cluster configurations are consulted too.
         """
         found: dict[GroupOutline, tuple[Timeline, BaseBackup]] = {}
         for name in sorted(used.union(group.name.lower() for group in outlines[0].groups)):
@@ -174,7 +178,7 @@ class ClusterArchive:
 
 
 def _settle(places: Mapping[str, Path], scratch: ScratchPlace) -> None:
-    """Commit or roll back prepared distributed transactions according to their deciding groups."""
+    """Commit or roll back the prepared two-phase transactions in restored groups, by the recorded decisions."""
     prepared: dict[str, list[str]] = {}
     decided: set[str] = set()
     for group, place in places.items():

@@ -39,7 +39,10 @@ def last_commits(
     limit: int,
     scratch: Path,
 ) -> list[CommitInfo]:
-    """List commits for `Backups.commits`. Large transactions spill to `scratch`. Raises errors.Error."""
+    """Return the last `limit` archived commits in a time range, with their SQL verbs and table names.
+
+    `table`, if given, selects those that changed it. Large transactions spill to `scratch`. Raises errors.Error.
+    """
     wanted = None if table is None else (table[0].lower(), table[1].lower())
     found: deque[CommitInfo] = deque(maxlen=limit)
     for timeline in timelines:
@@ -79,7 +82,10 @@ def _summary(operation: Operation) -> Sequence[str]:
 
 @lru_cache(maxsize=1024)
 def _statement_action(sql: str) -> _Action | None:
-    """Return a statement's action, or None if it is internal or is better reported from the catalog."""
+    """Return a logged statement's (verb, table), or None if it is internal or creates or drops a table.
+
+    Such DDL is reported from the catalog instead.
+    """
     words = [lexeme.upper for lexeme in significant(sql)[:2]]
     if words[:1] == ["WITH"]:
         return classify(sql).kind.upper(), _key(name_of_target(sql))
@@ -102,7 +108,7 @@ def _key(name: tuple[str, ...] | None) -> _Key | None:
 
 
 def _catalog_actions(catalog: Catalog) -> list[_Action]:
-    """Return the DDL actions that a catalog shows. A table has a transitional state from its statement's first step."""
+    """Return a (verb, table) pair for each table that a catalog shows as being created, dropped or replaced."""
     return [
         ("REPLACE TABLE" if REPLACEMENT in table.name else _VERB_BY_STATE[table.state], _key(table.key))
         for table in catalog.tables.values()

@@ -18,16 +18,19 @@ class Companion(Protocol):
     """A companion controls a set of additional archives. Any thread on the primary may use it."""
 
     def back_up(self, *, is_whole: bool) -> None:
-        """Take base backups, and wait until all parts can be restored to a time after them. Raises errors.Error."""
+        """Take a base backup of each replication group, and wait until all can be restored to a time after them.
+
+        Raises errors.Error.
+        """
 
     def flush(self) -> None:
-        """Wait until all parts have archived the commits acknowledged so far. Raises errors.Error."""
+        """Wait until all replication groups have archived the commits acknowledged so far. Raises errors.Error."""
 
     def statuses(self, own: Status) -> Mapping[str, Status]:
-        """Return the cached status of each part by display name. `own` is the database's status."""
+        """Return each replication group's cached archive status by display name. `own` is the database's."""
 
     def reached_us(self) -> float:
-        """Return the latest time to which all parts can be restored: 0 if unknown, infinity without parts."""
+        """Return the latest time to which all replication groups can be restored: 0 if unknown, infinity if none."""
 
 
 class Companions(list[Companion]):
@@ -37,16 +40,19 @@ class Companions(list[Companion]):
         super().__init__()
 
     def back_up(self, *, is_whole: bool) -> None:
-        """Take the base backups of all companions. Raises errors.Error."""
+        """Take base backups in the additional archives, such as the replication groups'. Raises errors.Error."""
         for one in self:
             one.back_up(is_whole=is_whole)
 
     def behind_s(self, now_us: int) -> float:
-        """Return how far retention must be extended so that the latest time that all parts cover does not expire."""
+        """Return how many seconds the slowest replication group's archive is behind the given time.
+
+        Retention is extended by that much, so that the latest time that all archives cover does not expire.
+        """
         return (now_us - min([now_us, *(one.reached_us() for one in self)])) / 1e6
 
     def combined_status(self, own: Status) -> Status:
-        """Combine the database's status with its companions', so that the result reflects the worst part."""
+        """Merge the database's archive status with its replication groups': the worst lag, all gaps and errors."""
         parts = {name: status for one in self for name, status in one.statuses(own).items()}
         all_ = [own, *parts.values()]
         errors = [own.error, *(f"{name}: {one.error}" for name, one in parts.items() if one.error)]

@@ -18,7 +18,10 @@ Marks = dict[int, tuple[int, int, str]]
 
 
 def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> Marks:
-    """Return the marks of the last segments after a position, back to one with a timestamp. Raises errors.Error."""
+    """Return the time, kind and transaction of the newest archived WAL records, by position.
+
+    Segments past `after` are read backward until a record has a timestamp. Raises errors.Error.
+    """
     marks: Marks = {}
     for segment in reversed(segments):
         if segment.last > max(after, segment.after):
@@ -30,7 +33,7 @@ def last_marks(timeline: Timeline, segments: Sequence[Segment], after: int) -> M
 
 
 def spooled(spool: Spool, archived: Marks) -> Iterator[WalRange]:
-    """Yield the spooled segments that overlap the positions of the archive's marks. Raises errors.Error."""
+    """Yield the decoded WAL segments awaiting upload that overlap some archived records. Raises errors.Error."""
     first, last = min(archived, default=0), max(archived, default=0)
     for segment in spool.waiting:
         if segment.after < last and first <= segment.last:
@@ -40,7 +43,10 @@ def spooled(spool: Spool, archived: Marks) -> Iterator[WalRange]:
 
 
 def differs(archived: Marks, own: WalRange) -> bool:
-    """Return whether a range of the local log lacks any of the archive's marks in that range. Raises errors.Error."""
+    """Return whether an archived record in a range of the local WAL is missing or different there.
+
+    That means that the two histories have diverged. Raises errors.Error.
+    """
     due = {position: mark for position, mark in archived.items() if own.after < position <= own.last}
     return bool(due) and not due.items() <= _marks(own.records).items()
 

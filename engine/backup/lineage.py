@@ -17,15 +17,18 @@ _OTHER_KEY = "F0000"
 
 
 def own_timelines(current: Timeline, database_id: str) -> list[Timeline]:
-    """Return this database's timelines that its key opens, from the oldest to the current one. Raises errors.Error."""
+    """Return the archive's timelines that belong to this database, from the oldest to the current one.
+
+    Those encrypted with another key are skipped. Raises errors.Error.
+    """
     earlier = (one for one in timelines(current.objects) if one.name < current.name)
     return [*(one for one in earlier if _is_of(one, database_id)), current]
 
 
 def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBackup]:
-    """Choose the timeline and base backup for a target from the result of `own_timelines`.
+    """Return the timeline and base backup from which to restore to a target, preferring the current timeline.
 
-    Raises errors.Error. If no timeline covers the target, the error is that of the current one.
+    Raises errors.Error if several earlier timelines cover it instead, or the current one's error if none does.
     """
     *earlier, current = own
     try:
@@ -47,7 +50,7 @@ def base_for(own: Sequence[Timeline], target: Target) -> tuple[Timeline, BaseBac
 
 
 def _is_of(timeline: Timeline, database_id: str) -> bool:
-    """Return whether a timeline's newest base backup is of this database. Another key gives False."""
+    """Return whether a timeline's newest base backup is of this database, and has the same encryption key."""
     try:
         base = timeline.newest_base()
     except Error as error:

@@ -16,7 +16,10 @@ from ..storage.archive.timeline import Segment, Timeline
 
 
 def changes_in(timeline: Timeline, segments: Iterable[Segment], scratch: Path) -> Iterator[Change]:
-    """Yield the changes from the first segment onward. Large transactions spill to `scratch`. Raises errors.Error."""
+    """Yield the commits and catalog changes in the archived WAL from the first given segment on, skipping gaps.
+
+    Large transactions spill to `scratch`. Raises errors.Error.
+    """
     for after, last in Coverage().with_segments(segments).spans:
         with Changes(timeline, after, scratch) as changes:
             try:

@@ -19,21 +19,24 @@ _OUTLINES, _GROUPS = "cluster", "groups"
 
 
 def add_outline(timeline: Timeline, time_us: int, outline: Outline) -> None:
-    """Record the cluster's outline from a given time onward."""
+    """Write the cluster's configuration (settings and groups) to the archive, as valid from a given time."""
     timeline.objects.put(f"{timeline.name}/{_OUTLINES}/{time_us:020}", outline.encoded())
 
 
 def outlines_from(timeline: Timeline, time_us: int | None) -> list[Outline]:
-    """Return the outline in effect at a time, or the latest for None, followed by all later ones.
+    """Return the archived cluster configuration (settings and groups) in effect at a time, and all later ones.
 
-    The first recorded outline also covers earlier times. Without a cluster, the result is one empty outline.
+    None selects the latest. The first also covers earlier times. Without a cluster, the result is one empty outline.
     """
     _, keys = _parted_at(timeline, time_us)
     return _read(timeline, keys) or [Outline()]
 
 
 def expire_outlines(timeline: Timeline) -> None:
-    """Delete outlines superseded before the oldest base backup, and the archives of groups dropped by then."""
+    """Delete the archived cluster configurations that were superseded before the oldest base backup.
+
+    The archives of replication groups dropped by then are deleted too.
+    """
     ids = timeline.base_ids()
     if not ids:
         return
@@ -49,7 +52,7 @@ def expire_outlines(timeline: Timeline) -> None:
 
 
 def _parted_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list[str]]:
-    """Split the outline keys into those superseded by a given time, and the rest."""
+    """Return the object keys of the archived cluster configurations superseded by a time, and of the rest."""
     folder = f"{timeline.name}/{_OUTLINES}"
     names = [name for name in timeline.objects.names(folder) if name.isdecimal()]
     first = -1 if time_us is None else max(bisect_right(names, time_us, key=int) - 1, 0)
@@ -58,7 +61,7 @@ def _parted_at(timeline: Timeline, time_us: int | None) -> tuple[list[str], list
 
 
 def _read(timeline: Timeline, keys: list[str]) -> list[Outline]:
-    """Fetch and decode the cluster outlines that are stored under these keys."""
+    """Fetch and decode the cluster configurations (settings and groups) under these keys of the archive."""
     return [Outline.decoded(timeline.objects.get(key), key) for key in keys]
 
 

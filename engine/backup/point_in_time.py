@@ -40,7 +40,7 @@ class Target:
     position: int | None = None
 
     def has(self, position: int, time_us: int) -> bool:
-        """Return whether a change at this position and time is within the target."""
+        """Return whether a change at this log position and time is at or before the recovery target."""
         return (self.time_us is None or time_us <= self.time_us) and (
             self.position is None or position <= self.position
         )
@@ -119,7 +119,7 @@ def position_of(objects: Objects, transaction: str, timeline: str | None = None)
 
 
 def just_before(timeline: Timeline, position: int) -> Target:
-    """Return the target just before a position.
+    """Return the recovery target that includes everything before a log position, but not the commit at it.
 
     It includes a time, because the groups keep committing however long ago the preceding commit was.
     """
@@ -139,9 +139,9 @@ def restore(
     memory_limit: str | None = None,
     amend: Callable[[Catalog, Restored], Catalog] = lambda catalog, _: catalog,
 ) -> Restored:
-    """Restore an embedded database into a missing or empty directory. Raises errors.Error.
+    """Restore a base backup into a missing or empty directory, and replay the archived WAL up to a target.
 
-    `amend` can modify the restored catalog before it is saved.
+    Return the position and time reached. `amend` can modify the catalog before it is saved. Raises errors.Error.
     """
     timeline = timeline.patient(interruption.check)
     with new_directory(path), ArchiveReplayer.open(timeline, base, path, threads, memory_limit) as replayed:
@@ -229,7 +229,10 @@ _Histories = Sequence[tuple[Timeline, Sequence[BaseBackup]]]
 
 
 def _histories(objects: Objects, name: str | None) -> _Histories:
-    """Return the timelines that have base backups, oldest first, skipping earlier ones that use another key."""
+    """Return each archive timeline that has base backups, together with them, oldest first.
+
+    Earlier timelines with another encryption key are skipped. Raises OperationalError (58P01) if none is found.
+    """
     found = [one for one in timelines(objects) if name in (None, one.name)]
     histories = []
     for one in found:
@@ -306,7 +309,7 @@ def _check_is_free(path: Path) -> bool:
 
 
 def _clear(path: Path, was_there: bool) -> None:
-    """Empty a directory. If it existed before, it is not removed, since it may be a mount point."""
+    """Delete a directory's contents, and the directory too unless `was_there`, since it may be a mount point."""
     with suppress(OSError):
         for entry in path.iterdir():
             if entry.is_dir():

@@ -77,7 +77,10 @@ class Relay:
         return self._clock_s() - self._whole_s
 
     def cut(self, *, even_empty: bool = False) -> None:
-        """Write the committed records to the spool, unless they can be left to the primary."""
+        """Write newly committed WAL as segments to the local upload queue, and let the log discard it.
+
+        A replica does nothing while the primary keeps the archive up to date.
+        """
         with self._cutting:
             now_s = self._clock_s()
             if self._is_ended or self._can_defer_to_primary(now_s):
@@ -101,7 +104,10 @@ class Relay:
                 self._whole_s = now_s
 
     def send(self, timeline: Timeline) -> None:
-        """Upload the segments that this node is responsible for, and remove archived ones from the spool."""
+        """Upload queued WAL segments to the archive, and delete the local copies of those that it has.
+
+        A replica only fills gaps, unless it is stopping.
+        """
         sends = self._source.sends
         if self.is_foreign:
             return
@@ -131,12 +137,15 @@ class Relay:
             self._remove(segment)
 
     def end(self) -> None:
-        """Wait until the source is no longer being read. The sending thread may still be blocked on the store."""
+        """Stop spooling WAL for the archive, waiting for a read in progress. An upload may still be blocked."""
         with self._cutting:
             self._is_ended = True
 
     def _can_defer_to_primary(self, now_s: float) -> bool:
-        """Skip what is already archived, and return whether the rest can be left to the primary for now."""
+        """Return whether this replica can leave archiving to the primary, because the backlog is small and recent.
+
+        WAL that is already archived is first released from the local log.
+        """
         if (tip := self.tip) is not None and tip.last > self.last_cut.last:
             self.last_cut = Segment(tip.after, tip.last, max(tip.until_us, self.last_cut.until_us))
             self._source.release(tip.last)
@@ -176,7 +185,10 @@ class Relay:
         timeline.objects.put_packed(timeline.key(segment), self.spool.read(segment))
 
     def _refresh_coverage(self, timeline: Timeline, *, sends: bool) -> None:
-        """Refresh `coverage` from the archive: in full when this node's role changes, and otherwise incrementally."""
+        """List the archive to update which WAL ranges and which newest base backup it is known to have.
+
+        The listing is full when this node's role changes, and otherwise incremental.
+        """
         now_s, ids, known = self._clock_s(), timeline.base_ids(), self.base
         base = known if known is not None and ids[-1:] == [known.id] else timeline.newest_base()
         is_emptied = known is not None and base is None
@@ -195,7 +207,10 @@ class Relay:
         self.coverage, self._was_sender, self._refreshed_s = coverage, sends, now_s
 
     def _is_own(self, timeline: Timeline, segments: Sequence[Segment]) -> bool:
-        """Return whether the archive is known to end with this database's log. A lagging node cannot know yet."""
+        """Return whether the archive's last records match the local WAL, and set `is_foreign` if they diverge.
+
+        A lagging node cannot know yet, and gets False.
+        """
         first = min([self.last_cut.last, *(one.after for one in self.spool.waiting[:1])])
         theirs = last_marks(timeline, segments, first)
         with self._cutting:

@@ -44,7 +44,10 @@ class ArchiveReplayer:
     """
 
     def __init__(self, gateway: Gateway, base: BaseBackup) -> None:
-        """Start at the base backup's positions. Callers use `open`, which fetches and attaches the files."""
+        """Record the log position of each shard file and the catalog of a base backup, from which replay starts.
+
+        Callers use `open`, which fetches and attaches the files.
+        """
         self.gateway = gateway
         self.commits = 0
         self._positions = {file.number: file.position for file in base.files}
@@ -62,7 +65,10 @@ class ArchiveReplayer:
         threads: int | None = None,
         memory_limit: str | None = None,
     ) -> ArchiveReplayer:
-        """Fetch the files into a new or empty directory, and attach them. Raises errors.Error."""
+        """Download a base backup into a new or empty directory, and return a WAL replayer on it.
+
+        Raises errors.Error.
+        """
         store = MemoryCatalogStore()
         store.create(decode_catalog(base.catalog))
         with ExitStack() as undo:
@@ -81,7 +87,7 @@ class ArchiveReplayer:
         return cls(gateway, base)
 
     def apply(self, changes: Iterable[Change]) -> None:
-        """Apply the next changes, skipping those that the files already contain. Raises errors.Error."""
+        """Replay archived commits and catalog changes, except those that the backup contains. Raises errors.Error."""
         commits: list[Commit] = []
         size_bytes = 0
         for change in changes:

@@ -76,7 +76,10 @@ def recheck_cancel() -> None:
 
 @contextmanager
 def scratch_place(gateway: Gateway) -> Iterator[ScratchPlace]:
-    """Provide a temporary folder in a running database's scratch directory. Raises errors.Error."""
+    """Yield a temporary folder to restore into, with reduced thread and memory limits, and then delete it.
+
+    It is in the running database's scratch directory. Raises errors.Error.
+    """
     with gateway.internal_connection(about_rows=False) as connection:
         ((threads, memory_bytes),) = duck.rows(connection, _LIMITS)
     folder = gateway.scratch.path / f"restore-{uuid.uuid4().hex}"

@@ -34,7 +34,7 @@ class Source(Protocol):
         """Return a timestamp later than those of all records so far."""
 
     def beginning(self) -> int:
-        """Return the position after which a timeline created now would begin."""
+        """Return the log position after which archiving would begin if it were turned on now."""
 
     def advance_to(self, time_us: int) -> None:
         """Advance the clock, so that all future records have later timestamps than `time_us`."""
@@ -43,7 +43,7 @@ class Source(Protocol):
         """Return the size of the log after a position that is held in memory until another node archives it."""
 
     def stretch(self, after: int) -> WalRange:
-        """Return the records after a position, or after a later one if some are lost. Raises errors.Error."""
+        """Return the committed WAL records after a position, or a later one if some are lost. Raises errors.Error."""
 
     def release(self, position: int) -> None:
         """Allow the records up to a position to be discarded, since they are stored elsewhere."""
@@ -79,7 +79,7 @@ class JournalSource:
         return self._journal.clock.next_us()
 
     def beginning(self) -> int:
-        """Return the Raft index after which a timeline created now would begin."""
+        """Return the Raft index after which archiving would begin if it were turned on now."""
         return self.start()
 
     def advance_to(self, time_us: int) -> None:
@@ -134,7 +134,10 @@ class JournalSource:
 
 
 def _ends_record(entry: Entry) -> bool:
-    """Return whether the next entry is certain to begin a record. Membership entries can occur between parts."""
+    """Return whether a Raft entry is empty or completes a log record, which may span several entries.
+
+    A membership entry gives False, since it can occur in the middle of a record.
+    """
     if entry.kind is EntryKind.COMMAND:
         return records.head_of(entry.data)[0] is not records.Kind.PART
     return entry.kind is EntryKind.EMPTY

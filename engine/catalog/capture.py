@@ -41,7 +41,10 @@ class Capture:
 
 
 def capture_of(catalog: Catalog, table: Table) -> Capture | None:
-    """Return how a local table is captured, or None if it is not."""
+    """Return where a table's changed rows are recorded: the WAL, incremental views' delta tables, or both.
+
+    Return None if they are not recorded, or if the table is distributed.
+    """
     if catalog.table(*table.key) is None:
         return None
     deltas = tuple(
@@ -57,20 +60,20 @@ def capture_of(catalog: Catalog, table: Table) -> Capture | None:
 
 
 def is_streamed(catalog: Catalog, key: Key) -> bool:
-    """Return whether a table's changed rows are written to the WAL. A standby logs only what it replays."""
+    """Return whether a table's old and new rows are written to the WAL for SUBSCRIBE. On a standby they are not."""
     keys = streamed_keys(catalog.archive.capture)
     return catalog.standby is None and (key in keys or (key == DECISIONS_TABLE and bool(keys)))
 
 
 @lru_cache(16)
 def streamed_keys(setting: str) -> frozenset[Key]:
-    """Parse a value of `ArchiveSettings.capture` into table keys. Raises ProgrammingError."""
+    """Parse a comma-separated list of table names into lowercase (schema, name) pairs. Raises ProgrammingError."""
     names = [[part.lower() for part in ("main", *name)] for name in parse_names(setting)]
     return frozenset((name[-2], name[-1]) for name in names)
 
 
 def capture_setting(keys: Iterable[Key]) -> str:
-    """Format table keys as a value of `ArchiveSettings.capture`."""
+    """Format (schema, name) pairs as a sorted, comma-separated list, for the change capture setting."""
     return ", ".join(map(format_table_name, sorted(keys)))
 
 
@@ -84,19 +87,23 @@ def rollups_of(catalog: Catalog, key: Key) -> dict[Key, TableOptions]:
 
 
 def delta_name(owner: str, key: Key) -> str:
-    """Return the name of a view's delta table for a base table. `owner` is a `digest` that identifies the view."""
+    """Return the name of the table that collects a base table's changed rows for an incremental view.
+
+    `owner` is a `digest` that identifies the view.
+    """
     return f"delta_{owner}_{digest(key)}"
 
 
 def delta_columns(delta: Table) -> tuple[Column, ...]:
-    """Return the captured columns of a delta table."""
+    """Return the base table's columns in an incremental view's delta table, without the commit id and weight."""
     return delta.columns[len(DELTA_COLUMNS) :]
 
 
 def files_avoided(catalog: Catalog, schema: str) -> set[int]:
-    """Return the shard files that a new table in this schema must not use.
+    """Return the numbers of the shard files that a new table in this schema must not use, usually none.
 
-    States and deltas get a shard file of their own, so that reading them flushes no other table's writes.
+    The internal tables of incremental views avoid all other tables' files, so that reading them flushes no other
+    table's writes.
     """
     if schema != SCHEMA:
         return set()
@@ -105,7 +112,7 @@ def files_avoided(catalog: Catalog, schema: str) -> set[int]:
 
 
 def delta_id(transaction: str) -> int:
-    """Return the number that all deltas of one commit share, derived from the transaction's id in the WAL."""
+    """Hash a transaction's WAL id to the 63-bit number that tags its rows in incremental views' delta tables."""
     return int(digest(transaction), 16) >> 1
 
 

@@ -57,7 +57,7 @@ class Catalogs:
 
     @property
     def noted(self) -> Catalog | None:
-        """Return the catalog that was saved ahead of the current one, or None."""
+        """Return the catalog that was saved for DDL in progress but is not current yet, or None."""
         return self._saved_ahead
 
     @contextmanager
@@ -84,13 +84,16 @@ class Catalogs:
         self._saved_ahead = noted
 
     def conclude(self, catalog: Catalog) -> None:
-        """Make a catalog current after all shards have applied its pending DDL. This never raises."""
+        """Make a catalog current and try to save it, once all shards have applied its DDL. This never raises."""
         self.adopt(self._following(catalog))
         with suppress(Error):
             self._save(self.in_force)
 
     def amend(self, amended: Callable[[Catalog], Catalog]) -> None:
-        """Apply a change that persists whether or not the pending DDL completes."""
+        """Apply a function to both the current catalog and any saved for DDL in progress, and save the result.
+
+        The change thus persists whether or not that DDL completes.
+        """
         interruption.decide()
         noted = None if self._saved_ahead is None else amended(self._saved_ahead)
         catalog = amended(self.in_force)
@@ -98,7 +101,7 @@ class Catalogs:
         self.in_force, self._saved_ahead = catalog, noted
 
     def adopt(self, catalog: Catalog) -> None:
-        """Make an already saved catalog current."""
+        """Make an already saved catalog current, and notify listeners of changed roles, settings and tables."""
         if catalog.uncommitted is not None:
             self.uncommitted_version = catalog.version
         before, self.in_force, self._saved_ahead = self.in_force, catalog, None
@@ -112,7 +115,10 @@ class Catalogs:
             self.on_tables()
 
     def keep(self, catalog: Catalog) -> None:
-        """Save a catalog unchanged, even in a standby. It counts as saved ahead until a catalog is adopted."""
+        """Write a catalog to the store as it is, even on a standby, without making it current.
+
+        `noted` returns it until a catalog is adopted.
+        """
         with self.saving(catalog):
             self._store.save(catalog)
         self._saved_ahead = catalog
@@ -126,6 +132,9 @@ class Catalogs:
             self._store.save(catalog)
 
     def _following(self, catalog: Catalog) -> Catalog:
-        """Return a new catalog with the owners and grants that it inherits from the current one."""
+        """Return a new catalog with owners, grants and options adjusted for created, renamed and dropped objects.
+
+        The result also passes through the hook that `watched` has installed, if any.
+        """
         following = with_dependents(catalog, self.in_force, CREATOR_ROLE.get())
         return following if self._watch is None else self._watch(following)

@@ -133,7 +133,7 @@ def catalog_to_json(catalog: Catalog) -> dict[str, Any]:
 
 
 def catalog_from_json(value: Any) -> Catalog:
-    """Decode the output of `catalog_to_json`. Raises MalformedCatalogError."""
+    """Decode a whole catalog from a JSON object, validating every field. Raises MalformedCatalogError."""
     tables = [table_from_json(table) for table in _field(value, "tables", list)]
     return Catalog(
         database_id=_field(value, "database_id", str),
@@ -174,7 +174,7 @@ def _options_from_json(value: Any) -> tuple[tuple[str, str], TableOptions]:
 
 
 def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:
-    """Encode the undo levels of a transaction's uncommitted DDL as a JSON object."""
+    """Encode what is needed to roll back an open transaction's DDL (earlier catalogs and tables) as JSON."""
     levels = [
         {
             "before": catalog_to_json(level.before),
@@ -187,7 +187,10 @@ def _uncommitted_to_json(uncommitted: Uncommitted) -> dict[str, Any]:
 
 
 def _uncommitted_from_json(value: Any) -> Uncommitted:
-    """Decode the undo levels of uncommitted DDL. Raises MalformedCatalogError, also if there are none."""
+    """Decode from JSON the earlier states to which an open transaction's DDL can be rolled back.
+
+    Raises MalformedCatalogError, also if there are none.
+    """
     levels = tuple(
         Level(
             catalog_from_json(_field(level, "before", dict)),
@@ -257,7 +260,10 @@ def _object_from_json(kind: Any, value: dict[str, Any], **decoded: Any) -> Any:
 
 @cache
 def _kinds_in(kind: Any) -> dict[str, Any]:
-    """Return the types of the stored fields. The groups of a table are stored with its `DistributedTable`."""
+    """Return the type hints of a dataclass's serialized fields, by name.
+
+    `Table.groups` is left out, because it is stored with the `DistributedTable`.
+    """
     known = get_type_hints(kind, localns={"Table": Table, "Strategy": object})
     return {
         one.name: known[one.name]
@@ -301,7 +307,7 @@ def table_to_json(table: Table) -> dict[str, Any]:
 
 
 def table_from_json(value: Any) -> Table:
-    """Decode the output of `table_to_json`. Raises MalformedCatalogError."""
+    """Decode a table's catalog entry, with its sharding strategy, from JSON. Raises MalformedCatalogError."""
     name = _field(value, "name", str)
     from ..sharding import from_json as strategy_from_json  # Imported lazily: only tables need it.
 
@@ -324,7 +330,10 @@ def _grouped_to_json(one: DistributedTable) -> dict[str, Any]:
 
 
 def _grouped_from_json(value: Any) -> DistributedTable:
-    """Decode a distributed table from JSON. It is pinned unless it is marked `is_free`."""
+    """Decode a distributed table, with its groups and any pending DDL, from JSON.
+
+    It counts as placed by the user (pinned) unless it is marked `is_free`.
+    """
     return DistributedTable(
         replace(table_from_json(_field(value, "table", dict)), is_pinned=not _flag(value, "is_free")),
         _from_json(tuple[str, ...], _field(value, "groups", list)),

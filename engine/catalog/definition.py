@@ -64,9 +64,9 @@ class Shape:
 def strategy_for(
     clause: ShardClause, shape: Shape, default_shards: int, other: Table | None, evaluate: Evaluate
 ) -> Strategy:
-    """Return the strategy that the clauses specify. `other` is the table that COLOCATE WITH names.
+    """Build and validate a new table's sharding strategy from its SHARD BY, SHARDS and COLOCATE WITH clauses.
 
-    Raises ProgrammingError or NotSupportedError.
+    `other` is the table that COLOCATE WITH names. Raises ProgrammingError or NotSupportedError.
     """
     columns = {column.name.lower(): column for column in shape.columns}
     key = tuple(_key_column(name, columns, clause) for name in clause.columns)
@@ -102,7 +102,7 @@ def placements_for(
     colocated_tables: Sequence[Table] = (),
     avoided: Collection[int] = (),
 ) -> tuple[int, ...]:
-    """Place a new table on the shards of a table with a matching strategy, or else on the lowest-numbered shards.
+    """Return the shard numbers for a new table: those of a table that is sharded alike, or else the lowest.
 
     `colocated_tables` lists tables to try before the catalog's, in order of preference: the COLOCATE WITH table, then
     foreign key parents. Shards in `avoided` are never used, so tables on them are skipped. A reference table always

@@ -27,7 +27,7 @@ class ByGroup:
 
     @property
     def kind(self) -> str:
-        """Return the kind of the underlying strategy."""
+        """Return the name of the underlying sharding method, such as `hash` or `range`."""
         return self.parts.kind
 
     @property
@@ -67,7 +67,7 @@ class ByGroup:
         return self.parts.describe_shard(mine[0]) if len(mine) == 1 else f"{len(mine)} parts"
 
     def to_json(self) -> dict[str, Any]:
-        """Return JSON that is equal only for strategies that distribute equal keys identically."""
+        """Encode the underlying strategy and each partition's group as JSON, by which co-location is compared."""
         return {**self.parts.to_json(), "numbers": list(self.numbers)}
 
 
@@ -86,7 +86,7 @@ def placed(one: DistributedTable, groups: Sequence[str]) -> Table:
 
 
 def placed_tables(catalog: Catalog) -> dict[tuple[str, str], Table]:
-    """Return a catalog's local tables, and its distributed tables as `placed` presents them."""
+    """Return all of a catalog's tables by key, each distributed one with a shard per replication group."""
     groups = sorted({group for one in catalog.grouped.values() for group in one.groups})
     return catalog.tables | {key: placed(one, groups) for key, one in catalog.grouped.items()}
 
@@ -113,11 +113,11 @@ def groups_for(tables: Iterable[DistributedTable]) -> list[str]:
 def planner_catalog(
     catalog: Catalog, groups: Sequence[str], hidden: Collection[str] = (), *, with_others: bool = False
 ) -> Catalog:
-    """Return a planner's catalog in which the shards of distributed tables are indexes into `groups`.
+    """Return a catalog for planning a distributed query, in which each of `groups` is one shard.
 
     A reference table stays one only if all these groups have it; otherwise it is read from one of them. `hidden` has
-    the lowercase names that temporary tables shadow. `with_others` adds the local tables, each as a single shard after
-    the last group.
+    the lowercase names that temporary tables shadow. `with_others` adds the non-distributed tables, each as a single
+    shard after the last group.
     """
     places = {group: place for place, group in enumerate(groups)}
     tables = {

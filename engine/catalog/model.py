@@ -65,7 +65,7 @@ class ForeignKey:
 
     @property
     def parent_key(self) -> tuple[str, str]:
-        """Return the parent table's catalog key."""
+        """Return the lowercase (schema, name) of the referenced table."""
         return (self.parent[0].lower(), self.parent[1].lower())
 
 
@@ -107,7 +107,7 @@ class UniqueKey:
 
     @property
     def is_plain(self) -> bool:
-        """Return whether the key's column values identify at most one row at all times."""
+        """Return whether the unique key is on plain columns, and is neither partial nor deferrable."""
         return not (self.expressions or self.condition or self.deferrable)
 
 
@@ -180,12 +180,18 @@ class Table:
 
     @property
     def declared_local_keys(self) -> tuple[UniqueKey, ...]:
-        """Return the keys that DuckDB would enforce in a legacy table. A distributed table's groups take them over."""
+        """Return the unique keys that each shard could check alone when they were declared.
+
+        DuckDB would enforce them in a legacy table. A distributed table's groups take them over.
+        """
         return tuple(key for key in self.unique_keys if key.declaration)
 
     @property
     def declared_global_keys(self) -> tuple[UniqueKey, ...]:
-        """Return the keys that were not local when declared. Resharding may make them local, and global again."""
+        """Return the unique keys that were cross-shard, partial or deferrable when they were declared.
+
+        Resharding may since have changed whether a shard can check them alone.
+        """
         return tuple(key for key in self.unique_keys if not key.declaration)
 
     def index(self, name: str) -> TableIndex | None:
@@ -195,7 +201,7 @@ class Table:
     def _is_local(self, key: UniqueKey) -> bool:
         """Return whether each shard can check a unique key alone: it is immediate and has the shard key.
 
-        This is never so for a partial key, a distributed table, or one without bare shards.
+        This is never so for a partial key, a distributed table, or a legacy table whose keys DuckDB enforces.
         """
         is_immediate = not (key.condition or key.deferrable)
         return (
@@ -398,7 +404,10 @@ class Catalog:
     options: Mapping[tuple[str, str], TableOptions] = field(default_factory=dict)
 
     def subscription_of(self, key: tuple[str, str]) -> Subscription | None:
-        """Return the subscription that alone may write a table, or None. For the origins table, return any."""
+        """Return the subscription that mirrors a table from PostgreSQL and alone may write it, or None.
+
+        For the table of replication positions, return any subscription.
+        """
         return next((one for one in self.subscriptions if key in one.keys or key == ORIGINS), None)
 
     @property
@@ -411,7 +420,10 @@ class Catalog:
 
     @property
     def reference_shadow_files(self) -> set[int]:
-        """Return the files that have a reference table's shadow, which SQL run there would mistake for the table."""
+        """Return the numbers of the shard files in which resharding keeps a second copy of a reference table.
+
+        SQL that runs there would mistake that copy for the table.
+        """
         shadows = (table for shadow in self.resharding.shadows for table in shadow.tables)
         return {
             file
@@ -422,30 +434,30 @@ class Catalog:
         }
 
     def table(self, schema: str, name: str) -> Table | None:
-        """Return the READY local table of this name, or None."""
+        """Return the non-distributed table of this name, or None if missing or being created or dropped."""
         found = self.tables.get((schema.lower(), name.lower()))
         return found if found is not None and found.state is TableState.READY else None
 
     def table_with_index(self, schema: str, name: str) -> Table | None:
-        """Return the READY table that has a catalog-only index of this name, or None."""
+        """Return the visible table with an index of this name that only the catalog records, or None."""
         indexed = (one for one in self.tables.values() if one.indexes and one.state is TableState.READY)
         return next((one for one in indexed if one.key[0] == schema.lower() and one.index(name)), None)
 
     def ready_tables(self) -> Iterator[Table]:
-        """Yield the READY local tables, sorted by name."""
+        """Yield the non-distributed tables, sorted by name, except those being created or dropped."""
         return (table for _, table in sorted(self.tables.items()) if table.state is TableState.READY)
 
     def listed_table(self, schema: str, name: str) -> Table | None:
-        """Return the visible local or distributed table of this name, or None. The latter has no placements."""
+        """Return the visible table of this name, or None. A distributed table comes without placements."""
         grouped = self.grouped.get((schema.lower(), name.lower()))
         return self.table(schema, name) if grouped is None else grouped.table
 
     def table_of(self, key: tuple[str, str]) -> Table:
-        """Return the local or distributed table with this key, which must exist."""
+        """Return the table, distributed or not, with this lowercase (schema, name), which must exist."""
         return self.grouped[key].table if key in self.grouped else self.tables[key]
 
     def listed_tables(self) -> Iterator[Table]:
-        """Yield all visible tables, local and distributed, sorted by name."""
+        """Yield all tables, distributed or not, sorted by name, except those being created or dropped."""
         found = {key: table for key, table in self.tables.items() if table.state is TableState.READY}
         found.update((key, one.table) for key, one in self.grouped.items())
         return (found[key] for key in sorted(found))
@@ -467,7 +479,7 @@ class Catalog:
         raise InternalError(f"shard {number} is not in the catalog")
 
     def with_table(self, table: Table) -> Catalog:
-        """Add or replace a table."""
+        """Return the next catalog version with this table added or replaced."""
         version = self.version + 1
         if not table.placements and table.key in self.grouped:
             return self.with_grouped(replace(self.grouped[table.key], table=replace(table, version=version)))
@@ -475,7 +487,7 @@ class Catalog:
         return replace(self, version=version, tables=tables)
 
     def without_table(self, table: Table) -> Catalog:
-        """Return the next catalog version without this local table."""
+        """Return the next catalog version without this non-distributed table."""
         tables = {key: value for key, value in self.tables.items() if key != table.key}
         return replace(self, version=self.version + 1, tables=tables)
 
@@ -485,23 +497,23 @@ class Catalog:
         return next((known for known in self.sequences if known.key == key), None)
 
     def with_sequence(self, sequence: Sequence) -> Catalog:
-        """Add or replace a sequence. The version is unchanged, since no plan depends on it."""
+        """Return a copy with a sequence added or replaced, at the same version: no plan depends on it."""
         others = tuple(known for known in self.sequences if known.key != sequence.key)
         return replace(self, sequences=(*others, sequence))
 
     def without_sequence(self, schema: str, name: str) -> Catalog:
-        """Remove a sequence and its comments."""
+        """Return the next catalog version without a sequence and its comments."""
         key = (schema.lower(), name.lower())
         kept = tuple(known for known in self.sequences if known.key != key)
         return replace(self.without_comments("SEQUENCE", schema, name), sequences=kept)
 
     def with_comment(self, comment: Comment) -> Catalog:
-        """Add a comment, or replace the comment on the same object."""
+        """Return the next catalog version with this comment, replacing any on the same object."""
         others = tuple(known for known in self.comments if known.key != comment.key)
         return replace(self, version=self.version + 1, comments=(*others, comment))
 
     def without_comment(self, comment: Comment) -> Catalog:
-        """Remove any comment on the same object as `comment`."""
+        """Return the next catalog version without any comment on the same object as `comment`."""
         kept = tuple(known for known in self.comments if known.key != comment.key)
         return replace(self, version=self.version + 1, comments=kept)
 
@@ -510,33 +522,36 @@ class Catalog:
         return replace(self, version=self.version + 1)
 
     def has_grouped(self, tables: Iterable[DistributedTable]) -> bool:
-        """Return whether it has these distributed tables unchanged, so results may be cached under its version."""
+        """Return whether the catalog has these distributed tables unchanged, so results may be cached for it."""
         return all(self.grouped.get(one.table.key) == one for one in tables)
 
     def with_grouped(self, one: DistributedTable) -> Catalog:
-        """Add or replace a distributed table."""
+        """Return the next catalog version with this distributed table added or replaced."""
         return replace(self, version=self.version + 1, grouped={**self.grouped, one.table.key: one})
 
     def without_grouped(self, one: DistributedTable) -> Catalog:
-        """Remove a distributed table."""
+        """Return the next catalog version without this distributed table."""
         left = {key: other for key, other in self.grouped.items() if key != one.table.key}
         return replace(self, version=self.version + 1, grouped=left)
 
     def with_strays(self, strays: Iterable[Stray]) -> Catalog:
-        """Replace the stray tables. The version is unchanged, since no plan depends on them."""
+        """Return a copy with a new set of the leftover tables that replication groups still have to drop.
+
+        The version is unchanged, since no plan depends on them.
+        """
         return replace(self, strays=frozenset(strays))
 
     def with_resharding(self, resharding: Resharding) -> Catalog:
-        """Replace the resharding state. The version is unchanged, since no plan depends on it."""
+        """Return a copy with this resharding state, at the same version: no plan depends on it."""
         return replace(self, resharding=resharding)
 
     def without_comments(self, kind: str, schema: str, name: str) -> Catalog:
-        """Remove the comments on an object and on its columns."""
+        """Return the next catalog version without the comments on an object and on its columns."""
         kept = tuple(known for known in self.comments if not known.is_about(kind, schema, name))
         return replace(self, version=self.version + 1, comments=kept)
 
     def objects(self) -> frozenset[Object]:
-        """Return all objects that can have an owner."""
+        """Return the (kind, schema, name) of every table, sequence, view, macro, type, schema and trigger."""
         relations = (*self.tables, *self.grouped, *(sequence.key for sequence in self.sequences))
         defined = (
             (RELATION if known.kind == "VIEW" else known.kind, *known.key[1:]) for known in self.definitions
@@ -544,19 +559,19 @@ class Catalog:
         return frozenset((*((RELATION, *key) for key in relations), *defined))
 
     def with_access(self, access: Access) -> Catalog:
-        """Replace the roles, grants and owners."""
+        """Return the next catalog version with these roles, grants and owners."""
         return replace(self, version=self.version + 1, access=access)
 
     def with_alerts(self, alerts: AlertRules) -> Catalog:
-        """Replace the alert rules. The version is unchanged, since no plan depends on them."""
+        """Return a copy with these alert rules, at the same version: no plan depends on them."""
         return replace(self, alerts=alerts)
 
     def with_shards(self, shards: tuple[Shard, ...]) -> Catalog:
-        """Add shards to the existing ones."""
+        """Return the next catalog version with these shard files added to the existing ones."""
         return replace(self, version=self.version + 1, shards=self.shards + shards)
 
     def with_definition(self, definition: Definition) -> Catalog:
-        """Append a definition, or replace the one with the same key in place."""
+        """Return the next catalog version with a view, macro, type, schema or trigger added or replaced."""
         if any(known.key == definition.key for known in self.definitions):
             renewed = tuple(
                 definition if known.key == definition.key else known for known in self.definitions
@@ -566,7 +581,7 @@ class Catalog:
         return replace(self, version=self.version + 1, definitions=renewed)
 
     def without_definition(self, kind: str, schema: str, name: str) -> Catalog:
-        """Remove a definition and its comments."""
+        """Return the next catalog version without a view, macro, type, schema or trigger, or its comments."""
         key = (kind, schema.lower(), name.lower())
         kept = tuple(known for known in self.definitions if known.key != key)
         return replace(self.without_comments(kind, schema, name), definitions=kept)

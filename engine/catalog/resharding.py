@@ -135,7 +135,7 @@ class Task:
 
     @property
     def state(self) -> str:
-        """Return the task's state as it is displayed."""
+        """Return the state for SHOW TASKS: the outcome if ended, `paused`, `reversing`, or else the stage."""
         if self.stage is Stage.ENDED:
             return self.outcome.value
         if self.is_paused and self.stage is not Stage.CLEANING:
@@ -190,18 +190,21 @@ class Resharding:
         return next((task for task in self.tasks if task.number == number), None)
 
     def shadow(self, task: int) -> Shadow | None:
-        """Return a task's shadow, or None."""
+        """Return the record of the table copies that a resharding task fills in this database, or None."""
         return next((shadow for shadow in self.shadows if shadow.task == task), None)
 
     def with_task(self, task: Task) -> Resharding:
-        """Add or replace a task, and discard the oldest finished ones."""
+        """Return a copy with a resharding task added or replaced, and without the oldest finished ones."""
         others = [other for other in self.tasks if other.number != task.number]
         old = [other for other in others if other.stage is Stage.ENDED][:-ENDED_TASKS]
         tasks = [task, *(other for other in others if other not in old)]
         return replace(self, tasks=tuple(sorted(tasks, key=lambda one: one.number)))
 
     def with_shadow(self, shadow: Shadow) -> Resharding:
-        """Add or replace a task's shadow."""
+        """Return this state with the record of a resharding task's table copies added or replaced.
+
+        The layout number increases if the tables are thereby blocked, unblocked or switched.
+        """
         before = self.shadow(shadow.task)
         is_as_before = (shadow.is_closed, shadow.switch) == (
             (False, 0) if before is None else (before.is_closed, before.switch)
@@ -210,7 +213,10 @@ class Resharding:
         return replace(self, shadows=(*others, shadow), layout=self.layout + (not is_as_before))
 
     def without_shadow(self, task: int, epoch: int) -> Resharding:
-        """Remove a task's shadow, if any. `epoch` is that of the caller."""
+        """Return this state without the record of a resharding task's table copies.
+
+        The caller's `epoch` is recorded, so that no coordinator of that epoch or an older one creates them again.
+        """
         before = self.shadow(task)
         return replace(
             self,

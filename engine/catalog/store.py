@@ -199,7 +199,7 @@ class NewerFormatError(ValueError):
 
 
 def encode(catalog: Catalog) -> bytes:
-    """Return the contents of the file for a catalog."""
+    """Serialize a catalog to the bytes of its file: JSON with a checksum and format number."""
     return _enclosed(_format_of(catalog), *catalog_pieces(catalog, _AS_STORED, _CANONICAL))
 
 
@@ -246,7 +246,10 @@ def _format_of(catalog: Catalog) -> int:
 
 
 def _relies_on_bare_shards(catalog: Catalog) -> bool:
-    """Return whether a table has local keys or indexes in the catalog, or will after a switch or a rollback."""
+    """Return whether any table has indexes or per-shard unique keys that only the catalog, not DuckDB, knows.
+
+    Resharding's table copies count too, as do the states to which uncommitted DDL may roll back.
+    """
     shadows = (table for shadow in catalog.resharding.shadows for table in shadow.tables)
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
     return any(table.indexes or table.local_keys for table in (*catalog.tables.values(), *shadows)) or any(

@@ -71,7 +71,7 @@ class SourceTable:
 
     @property
     def leaves(self) -> list[int]:
-        """Return the OIDs of the tables that store the rows."""
+        """Return the OIDs of the PostgreSQL table's leaf partitions, or its own if it is not partitioned."""
         return [int(one.partition(":")[0]) for one in self.partitions] if self.is_partitioned else [self.oid]
 
 
@@ -128,7 +128,7 @@ class MirroredTable:
 
     @property
     def is_joining(self) -> bool:
-        """Return whether the table is copied, but has not yet reached the other tables' position."""
+        """Return whether the table's copy is loaded, but replication has yet to align it with the other tables."""
         return self.stale is not None and self.stale.start_lsn > 0
 
     @property
@@ -138,7 +138,7 @@ class MirroredTable:
 
     @property
     def is_gone(self) -> bool:
-        """Return whether the table no longer has a source."""
+        """Return whether the PostgreSQL table that it mirrors was dropped or is no longer published."""
         return self.stale is not None and self.stale.is_gone
 
     @property
@@ -148,11 +148,14 @@ class MirroredTable:
 
     @property
     def known_columns(self) -> tuple[SourceColumn, ...]:
-        """Return all columns that the subscription may have given the table."""
+        """Return the source table's last known columns, plus any that an interrupted copy may have added here."""
         return self.source.columns + (self.stale.former_columns if self.stale else ())
 
     def made_stale(self, reason: str, as_of_us: int, *, is_gone: bool = False) -> MirroredTable:
-        """Take the table out of the stream. If it is already stale, it keeps its `as_of_us`."""
+        """Return the record marked as stale, with a reason, so that replicated changes no longer apply to it.
+
+        If it is already stale, it keeps its `as_of_us`.
+        """
         old = self.stale or Staleness(reason, as_of_us)
         keeps_rows = self.keeps_rows or (
             self.stale is None and not self.generation
@@ -162,11 +165,14 @@ class MirroredTable:
         )
 
     def with_staleness(self, **fields: Any) -> MirroredTable:
-        """Change fields of the table's `Staleness`, if it has one."""
+        """Return the record with changed staleness fields, such as the copy error, or as it is if not stale."""
         return self if self.stale is None else replace(self, stale=replace(self.stale, **fields))
 
     def with_former(self, published: SourceTable) -> MirroredTable:
-        """Record that a stale table may be about to get the published table's columns."""
+        """Return a stale table's record with the publisher's columns added to those that it may have here.
+
+        They are then known even if the coming copy is interrupted.
+        """
         return self.with_staleness(
             former_columns=tuple(dict.fromkeys(self.known_columns + published.columns))
         )
@@ -174,8 +180,8 @@ class MirroredTable:
     def with_source(self, now: SourceTable) -> MirroredTable:
         """Return the record with the publisher's current definition of the table.
 
-        It starts to keep rows if the publication's options were changed, since deletes may have been left out on
-        purpose.
+        If the publication's options were changed, later copies keep rows that the publisher lacks, since deletes may
+        have been left out on purpose.
         """
         before = self.source
         was_altered = before.membership == now.membership and before.options_version not in (
@@ -186,7 +192,10 @@ class MirroredTable:
         return replace(self, source=now, keeps_rows=self.keeps_rows or was_altered or begins_to_keep)
 
     def copied(self, now: SourceTable, lsn: int, generation: int, own_rows: int) -> MirroredTable:
-        """Return the record after a copy at an LSN, which has left `own_rows` rows that the publisher lacks."""
+        """Return the record of a table that was just copied, so that its replication resumes at the copy's LSN.
+
+        `own_rows` counts the remaining rows that the publisher lacks.
+        """
         table = self.with_staleness(start_lsn=lsn, former_columns=(), error="", hint="", staged=None)
         if own_rows and now.omits_deletes and _KEPT not in table.notices:
             table = replace(table, notices=(*table.notices, _KEPT))
@@ -199,7 +208,7 @@ class MirroredTable:
 
     @property
     def key(self) -> tuple[str, str]:
-        """Return the table's catalog key."""
+        """Return the mirror table's lowercase (schema, name)."""
         return (self.schema.lower(), self.name.lower())
 
 
@@ -245,7 +254,7 @@ class Subscription:
 
     @property
     def is_active(self) -> bool:
-        """Return whether the subscription may write to its tables."""
+        """Return whether the subscription is enabled and has not been stopped by an error."""
         return self.is_enabled and not self.error
 
     def with_table(self, table: MirroredTable) -> Subscription:
@@ -259,11 +268,11 @@ class Subscription:
         return next(one for one in self.tables if one.key == key)
 
     def without_table(self, key: tuple[str, str]) -> Subscription:
-        """Release a table from the subscription."""
+        """Return a copy of the subscription that no longer lists this table as mirrored."""
         return replace(self, tables=tuple(one for one in self.tables if one.key != key))
 
     def with_renamed(self, key: tuple[str, str], name: str) -> Subscription:
-        """Follow a local table to its new name."""
+        """Return the subscription with a mirror table renamed, or unchanged if it does not have that table."""
         return (
             self.without_table(key).with_table(replace(self.table(key), name=name))
             if key in self.keys
@@ -271,7 +280,11 @@ class Subscription:
         )
 
     def at_generation(self, generation: int) -> Subscription:
-        """Bring the tables' staleness in line with the origin. Earlier releases kept only a later generation."""
+        """Return the subscription with its tables' stale marks updated for the last committed copy number.
+
+        Tables copied up to that `generation` become current. Those with a later one become stale, since earlier
+        releases recorded only that number.
+        """
 
         def settled(table: MirroredTable) -> MirroredTable:
             if table.generation <= generation:
@@ -289,12 +302,15 @@ class Subscription:
         )
 
     def with_error(self, error: str = "", hint: str = "", failed_oid: int = 0) -> Subscription:
-        """Stop the subscription with an error, or clear the error if called without arguments."""
+        """Return a copy that is stopped by this error, or has its error cleared if called without arguments."""
         return replace(self, error=error, hint=hint, failed_oid=failed_oid)
 
 
 def need_newest_format(subscriptions: tuple[Subscription, ...]) -> bool:
-    """Return whether an earlier release would take a stale table for current, or erase rows that have to stay."""
+    """Return whether any mirrored table is stale or must keep extra rows, which needs the newest catalog format.
+
+    An earlier release would take it for current, or erase those rows.
+    """
     return any(
         table.stale or (table.keeps_rows and not table.source.omits_deletes)
         for one in subscriptions
@@ -303,7 +319,10 @@ def need_newest_format(subscriptions: tuple[Subscription, ...]) -> bool:
 
 
 def stopped_for_copy(subscriptions: tuple[Subscription, ...]) -> tuple[Subscription, ...]:
-    """Stop the subscriptions of a restored database or promoted standby, since the original may still use the slots."""
+    """Return the subscriptions marked as stopped by an error, for a restored database or promoted standby.
+
+    The original database may still use their replication slots.
+    """
     return tuple(
         one.with_error(
             "the database is a copy, and the original may still be using the replication slot",

@@ -43,7 +43,7 @@ def trigger_catalog_name(trigger: str, table: str) -> str:
 
 
 def triggers_of(catalog: Catalog) -> list[Trigger]:
-    """Return all valid triggers, in order of creation."""
+    """Return the catalog's triggers whose table and dependencies still exist, in order of creation."""
     kept = [_trigger(one) for one in catalog.definitions if one.kind == TRIGGER]
     objects = catalog.objects() if kept else frozenset()
     return [one for one in kept if one.table in objects and objects.issuperset(one.definition.needs)]

@@ -35,7 +35,7 @@ class Image:
 
     @property
     def key(self) -> Key:
-        """Return the table's catalog key."""
+        """Return the table's lowercase (schema, name)."""
         return (self.schema.lower(), self.name.lower())
 
 
@@ -53,7 +53,7 @@ class Level:
 
     @classmethod
     def of(cls, catalog: Catalog) -> Level:
-        """Return a level that starts at this catalog."""
+        """Return a new DDL rollback point (a transaction's start or a savepoint) that remembers this catalog."""
         return cls(replace(catalog, uncommitted=None, pending=None))
 
 
@@ -65,25 +65,31 @@ class Uncommitted:
     levels: tuple[Level, ...]
 
     def all_images(self) -> Iterator[Image]:
-        """Yield the before-images of all levels."""
+        """Yield every earlier table state that was saved to undo the transaction's DDL, for all savepoints."""
         return (image for level in self.levels for image in level.images)
 
     def images_at(self, number: int) -> dict[Key, Image]:
-        """Return the before-images of the tables that existed at a level and have changed since."""
+        """Return the saved earlier state of each table that DDL has changed since a savepoint (0: BEGIN).
+
+        Tables created since then are left out.
+        """
         images = {image.key: image for level in reversed(self.levels[number:]) for image in level.images}
         return {key: image for key, image in images.items() if self.levels[number].before.table(*key)}
 
     def sequences_at(self, number: int) -> dict[Key, Sequence]:
-        """Return the earlier state of the sequences that existed at a level and have changed since."""
+        """Return the earlier state of each sequence that existed at a savepoint (0: BEGIN) and has changed since."""
         changed = {one.key: one for level in reversed(self.levels[number:]) for one in level.sequences}
         return {key: one for key, one in changed.items() if self.levels[number].before.sequence(*key)}
 
     def with_last(self, level: Level) -> Uncommitted:
-        """Replace the last level."""
+        """Return a copy in which the DDL undo information of the latest savepoint, or of BEGIN, is replaced."""
         return replace(self, levels=(*self.levels[:-1], level))
 
     def with_copy(self, key: Key, copy: int) -> Uncommitted:
-        """Record a copy of a table's rows in all its images that have none."""
+        """Return the DDL undo information with the number of a backup copy of a table's rows filled in.
+
+        Saved states of the table that already have a copy keep theirs.
+        """
 
         def copied(image: Image) -> Image:
             return replace(image, copy=copy) if image.key == key and not image.copy else image
@@ -92,7 +98,7 @@ class Uncommitted:
         return replace(self, levels=tuple(levels))
 
     def with_altered(self, key: Key) -> Uncommitted:
-        """Record that an ALTER of a table has begun."""
+        """Return the DDL undo information with a table marked as altered since the latest savepoint."""
         last = self.levels[-1]
         images = tuple(replace(one, is_altered=True) if one.key == key else one for one in last.images)
         return self.with_last(replace(last, images=images))
@@ -104,7 +110,7 @@ def committed_options(catalog: Catalog) -> Mapping[Key, TableOptions]:
 
 
 def _states(catalog: Catalog) -> list[Catalog]:
-    """Return all catalogs that the transaction could end with, starting with its initial one."""
+    """Return the catalogs at the start and each savepoint of any open DDL transaction, then the current one."""
     levels = () if catalog.uncommitted is None else catalog.uncommitted.levels
     return [*(level.before for level in levels), catalog]
 
@@ -143,7 +149,10 @@ def closed_tables(catalog: Catalog) -> set[Key]:
 
 
 def closed_names(catalog: Catalog) -> set[str]:
-    """Return the lowercase names of all objects that other sessions must not use until the transaction ends."""
+    """Return the lowercase names of the tables, views and so on that uncommitted DDL has visibly changed.
+
+    Other sessions must not use them until the transaction ends.
+    """
     if catalog.uncommitted is None:
         return set()
     before, states = catalog.uncommitted.levels[0].before, _states(catalog)
@@ -155,7 +164,7 @@ def closed_names(catalog: Catalog) -> set[str]:
 
 
 def is_confined(catalog: Catalog) -> bool:
-    """Return whether uncommitted DDL affects only the statements that use one of the `locked_names`.
+    """Return whether uncommitted DDL affects only statements that name the objects which it has locked.
 
     Triggers and changes to existing macros, types and sequences can affect any statement, because defaults, checks and
     the WAL use them implicitly.
@@ -170,7 +179,11 @@ def is_confined(catalog: Catalog) -> bool:
 
 
 def redefined(before: Catalog, after: Catalog) -> set[Key]:
-    """Return the objects that a plan made by the second catalog cannot read in a snapshot of the first."""
+    """Return the (schema, name) of the tables, views, macros, types and sequences that differ in two catalogs.
+
+    Tables are compared by columns and sharding. A plan made with the second catalog cannot read these objects in a
+    snapshot of the first.
+    """
     changed = set[Key]()
     if before.tables is not after.tables or before.grouped is not after.grouped:
         keys = {
@@ -195,9 +208,10 @@ def _storage(table: Table | None) -> object:
 
 
 def locked_names(catalog: Catalog) -> set[str]:
-    """Return `closed_names` plus the tables that other sessions must not write, since that would break a rollback.
+    """Return the lowercase names of the objects that other sessions must not write while DDL is uncommitted.
 
-    These are all tables that the DDL changed, and all connected to them by foreign keys.
+    These are all that the DDL changed, and the tables connected to them by foreign keys. A write would break a
+    rollback.
     """
     if catalog.uncommitted is None:
         return set()

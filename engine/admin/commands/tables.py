@@ -28,7 +28,10 @@ _COLUMNS = (
 
 
 def _check(call: Call) -> Result:
-    """Run CHECK TABLE, and return the violation count of each unique key, foreign key and the key maps."""
+    """Run CHECK TABLE, and return a row with the violation count of each unique and foreign key.
+
+    One more row counts the rows that are missing from the table's key maps (its key lookup indexes).
+    """
     name = call.arguments.names["table"]
     table = call.gateway.find_placed(name)
     if table is None:
@@ -50,7 +53,10 @@ def _check(call: Call) -> Result:
 
 
 def _unmapped_rows(call: Call, table: Table) -> int | None:
-    """Return how many rows the key maps of a table lack, or None if it has no maps that can be checked."""
+    """Count the rows that are missing from a table's key maps (its key lookup indexes), on all shards.
+
+    Return None if it has no such index that can be checked.
+    """
     gateway, counts = call.gateway, list[int]()
     call.execute(f"FROM {view_name(table)} LIMIT 0", None).close()  # This needs the privilege.
     if not table.is_distributed:

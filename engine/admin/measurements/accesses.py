@@ -70,7 +70,7 @@ class AccessAnalyzer:
         self._shapes: BoundedCache[str, Sequence[_Mention]] = BoundedCache(_SHAPES_MOST)
 
     def of(self, sample: Sample) -> list[TableAccess]:
-        """Return the table accesses of one sampled statement."""
+        """Return the tables that a sampled statement reads or writes, with the shard keys and access rates."""
         shape, literals = fingerprint(sample.statement) or (sample.statement, None)
         mentions = self._shapes.get(shape)
         if mentions is None:
@@ -78,7 +78,7 @@ class AccessAnalyzer:
         return [use for mention in mentions for use in _uses(mention, sample, literals)]
 
     def _mentions(self, shape: str, literals: Sequence[str] | None) -> list[_Mention]:
-        """Parse a statement shape into its table references and their conditions.
+        """Parse a statement's normalized text into the tables that it uses, with their filter conditions.
 
         The list is empty if the statement is no query or write, or is not understood.
         """
@@ -126,7 +126,10 @@ def _inserted(ref: TableRef, root: exp.Expr) -> list[list[Comparison]]:
 
 
 def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tuple[Comparison, ...]:
-    """Return the conditions with their literals turned into slots, which each statement of the shape fills."""
+    """Return conditions whose constants refer to the statement's literals by position.
+
+    They can then be reused for all statements that differ only in their literals.
+    """
 
     def placed(constant: Constant) -> Constant:
         text = str(constant.literal)
@@ -136,7 +139,10 @@ def _with_slots(row: Sequence[Comparison], literals: Sequence[str] | None) -> tu
 
 
 def _uses(mention: _Mention, sample: Sample, literals: Sequence[str] | None) -> Iterator[TableAccess]:
-    """Yield a sampled statement's accesses to one table: by shard key, by parts, or to all shards."""
+    """Yield a sampled statement's accesses to one table, dividing its rate among the shard keys that it names.
+
+    Without such keys, an access lists the partitions that its conditions allow, or covers the whole table.
+    """
     strategy = mention.table.strategy
     use = TableAccess(*mention.table.key, mention.is_write, sample.rate / len(mention.rows), sample.age_s)
     for row in mention.rows:

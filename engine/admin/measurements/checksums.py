@@ -31,7 +31,7 @@ class ChecksumSnapshot:
     """
 
     def __init__(self, gateway: Gateway) -> None:
-        """Take the snapshot. Raises errors.Error."""
+        """Begin a transaction that sees one consistent snapshot of all shards. Raises errors.Error."""
         self._connection = gateway.instance.cursor()
         self._running = interruption.Running(partial(duck.interrupt, self._connection))
         try:
@@ -80,7 +80,7 @@ class ChecksumSnapshot:
 
 
 def encode(checksums: Checksums) -> bytes:
-    """Serialize checksums for another node."""
+    """Serialize the row count and checksum of each table shard as JSON, for another node."""
     return json.dumps([[*part, found.rows, found.value] for part, found in checksums.items()]).encode()
 
 

@@ -35,7 +35,7 @@ _SLIGHT_S = 1.0
 
 
 def inactive_alert_keys(gateway: Gateway) -> set[str]:
-    """Return the keys of the built-in rules whose conditions cannot be true now."""
+    """Return the names of the built-in alerts that cannot fire now, so that their queries can be skipped."""
     inactive = set(
         _inactive_cluster_alerts(gateway.cluster)
         if gateway.cluster is not None
@@ -56,7 +56,7 @@ def inactive_alert_keys(gateway: Gateway) -> set[str]:
 
 
 def is_healthy(gateway: Gateway) -> bool:
-    """Return whether a group is healthy enough to trigger none of the metadata group's alerts."""
+    """Return whether a database has no down node, lag, lock wait, in-doubt transaction or host problem."""
     watched = {"node_down", "replication_lag", "lock_wait", "transaction_in_doubt", *_HEALTH_ALERTS}
     return watched <= inactive_alert_keys(gateway)
 

@@ -21,7 +21,10 @@ if TYPE_CHECKING:
 
 
 def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[TableAccess]) -> list[Shard]:
-    """Return the shards with their loads, parts and keys. `numbers` maps each part of the strategy to its shard."""
+    """Sum sampled accesses into each shard's read rate, write rate and load per key, and return the shards.
+
+    `numbers` maps each partition of the sharding strategy to its shard.
+    """
     count = max(numbers) + 1
     reads, writes = [0.0] * count, [0.0] * count
     keyed: list[list[tuple[int, TableAccess]]] = [[] for _ in range(count)]
@@ -42,7 +45,10 @@ def loaded_shards(strategy: Strategy, numbers: Sequence[int], uses: Sequence[Tab
 
 
 def _parts(strategy: Strategy, use: TableAccess) -> Sequence[int]:
-    """Return the parts that an access needed. The reporting node's layout of the table may be outdated."""
+    """Return the numbers of the table partitions that a sampled access touched: its key's, those listed, or all.
+
+    Keys and numbers that no longer fit are ignored, since the reporting node's layout may be outdated.
+    """
     if use.key is None:
         every = range(strategy.shard_count)
         return every if use.parts is None else [part for part in use.parts if part in every]
@@ -53,7 +59,7 @@ def _parts(strategy: Strategy, use: TableAccess) -> Sequence[int]:
 
 
 def _keys(strategy: Strategy, keyed: Sequence[tuple[int, TableAccess]]) -> tuple[Key, ...]:
-    """Return the distinct keys in order, each with its older and its more recent load."""
+    """Return each accessed shard key in order, with its access rates before and after the samples' median age."""
     if not keyed:
         return ()
     types, middle_s = types_of(strategy.key), _middle_age_s(use for _, use in keyed)

@@ -22,7 +22,10 @@ _MEMORY_LOW = 0.03
 
 
 def host_health_problems(gateway: Gateway) -> list[HealthProblem]:
-    """Return the host's current health problems. The disk is not checked for an in-memory database."""
+    """Return a (penalty, description) for a nearly full disk and for low memory, if the host has either.
+
+    The disk is not checked for an in-memory database.
+    """
     return [*([] if gateway.directory is None else _disk(gateway.directory.path)), *_memory()]
 
 

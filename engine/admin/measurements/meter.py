@@ -56,7 +56,7 @@ class Meter:
             return Reading(uses, *self._disk(), self._history.trends())
 
     def note(self, amounts: Mapping[str, float | None]) -> Mapping[str, float]:
-        """Record a survey's statistics with `History.note`, and return the updated trends."""
+        """Add measured sizes, loads and free space to the history, and return each one's change per second."""
         with self._lock:
             self._history.note(time.monotonic(), amounts)
             return self._history.trends()
@@ -71,7 +71,7 @@ class Meter:
 
 
 def encode(reading: Reading) -> bytes:
-    """Serialize a reading for another node."""
+    """Serialize a node's sampled table accesses, disk space and trends to bytes, for another node."""
     parts: list[bytes] = []
     uses = [list(use) for use in reading.uses]
     write_value(parts, [uses, reading.free_bytes, reading.disk_bytes, list(reading.trends.items())])
@@ -79,7 +79,10 @@ def encode(reading: Reading) -> bytes:
 
 
 def decode(data: bytes) -> Reading | None:
-    """Deserialize a reading, or return None if it is unreadable. Fields appended by later versions are ignored."""
+    """Deserialize a node's table accesses, disk space and trends, or return None if they are unreadable.
+
+    Fields appended by later versions are ignored.
+    """
     try:
         uses, free_bytes, disk_bytes, trends, *_ = read_value(data, 0)[0]
         return Reading(

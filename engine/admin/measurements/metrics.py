@@ -96,7 +96,7 @@ def _listener_metric(value_of: Callable[[Listener], float]) -> Callable[[Gateway
 
 
 def _replica_metric(value_of: Callable[[ReplicaState], float | None]) -> Callable[[Gateway], Readings]:
-    """Return a metric reader for a value of each replica. Unknown values are omitted."""
+    """Return a metric callback that applies `value_of` to each replica, labeled by node, omitting None."""
 
     def read(gateway: Gateway) -> Readings:
         replicas = () if gateway.cluster is None else gateway.cluster.replicas()
@@ -107,7 +107,7 @@ def _replica_metric(value_of: Callable[[ReplicaState], float | None]) -> Callabl
 
 
 def _node_metric(value_of: Callable[[NodeState], float]) -> Callable[[Gateway], Readings]:
-    """Return a metric reader for a value of each node."""
+    """Return a metric callback that applies `value_of` to each cluster node, labeled by its name."""
 
     def read(gateway: Gateway) -> Readings:
         nodes = () if gateway.cluster is None else gateway.cluster.nodes()
@@ -117,7 +117,7 @@ def _node_metric(value_of: Callable[[NodeState], float]) -> Callable[[Gateway], 
 
 
 def _group_metric(value_of: Callable[[GroupState], float]) -> Callable[[Gateway], Readings]:
-    """Return a metric reader for a value of each replication group."""
+    """Return a metric callback that applies `value_of` to each replication group, labeled by its name."""
 
     def read(gateway: Gateway) -> Readings:
         groups = () if gateway.groups is None else gateway.groups.states()
@@ -127,7 +127,7 @@ def _group_metric(value_of: Callable[[GroupState], float]) -> Callable[[Gateway]
 
 
 def _group_replica_metric(value_of: Callable[[GroupReplica], float | None]) -> Callable[[Gateway], Readings]:
-    """Return a metric reader for a value of each group replica. Unknown values are omitted."""
+    """Return a metric callback that applies `value_of` to each replication group's replicas, omitting None."""
 
     def read(gateway: Gateway) -> Readings:
         found = [((one.group, one.node), value_of(one)) for one in gateway.shared(RecentReplicas).read()]

@@ -95,7 +95,7 @@ def _limits(gateway: Gateway) -> Limits:
 
 
 def _readings(gateway: Gateway) -> dict[str, Reading]:
-    """Return the readings of the nodes that answer, by node name."""
+    """Collect the sampled table accesses, disk space and trends of each node that answers, by node name."""
     cluster, own = gateway.cluster, gateway.shared(Meter).read()
     if cluster is None:
         return {model.LOCAL_NODE: own}
@@ -137,7 +137,10 @@ def _measured(
     sizes: Mapping[tuple[str, Name], int],
     bound: Collection[Name],
 ) -> tuple[list[_Placed], list[Table], Table]:
-    """Return a set of co-located tables, the statistics of each, and their combined statistics."""
+    """Measure the size and load of each shard of some co-located tables.
+
+    Return the tables, the statistics of each, and their combined statistics.
+    """
     tables: list[Table] = []
     for one in family:
         groups = list(dict.fromkeys(one.groups))
@@ -169,7 +172,7 @@ def _measured(
 
 
 def _sizes_here(gateway: Gateway, table: model.Table) -> list[int]:
-    """Return the shard sizes of a local table, or zeros if it was dropped or altered concurrently.
+    """Estimate the bytes in each shard of a non-distributed table. Concurrent DDL on it may give zeros.
 
     The rows are counted, because DuckDB's estimates still include rows that a split has moved away.
     """
@@ -199,7 +202,10 @@ def _sql_name(table: model.Table) -> str:
 
 
 def _groups(gateway: Gateway, answered: Collection[str]) -> Iterator[Group]:
-    """Yield each replication group for the rules. One that has not answered counts as having no primary."""
+    """Yield each replication group's nodes, primary and live nodes, as input for rebalancing.
+
+    A group that has not answered counts as having no primary.
+    """
     for one in () if gateway.groups is None else gateway.groups.states():
         yield Group(
             one.name, one.nodes, one.primary if one.name in answered else None, one.present, one.is_formed
@@ -244,7 +250,10 @@ def _primary(gateway: Gateway) -> str | None:
 
 
 def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading]) -> Survey:
-    """Record the survey's statistics, and return the survey with their trends added."""
+    """Record measured shard sizes, loads and free disk space, and return them with their rates of change.
+
+    In a cluster, the primary's rates are used if it has answered.
+    """
     state = found.state
     silent = {group.name for group in state.groups if group.primary is None}
     amounts: dict[str, float | None] = {f"free {node.name}": node.free_bytes for node in state.nodes}
@@ -271,6 +280,9 @@ def _with_trends(gateway: Gateway, found: Survey, readings: Mapping[str, Reading
 
 
 def _history_key(table: Table, shard: Shard) -> str:
-    """Return the key of a shard's history. It changes with the layout, which restarts the trends."""
+    """Return the name under which a shard's size and load are tracked over time.
+
+    It changes when the table is resharded, which restarts the trends.
+    """
     place = shard.group if shard.group != HOME else shard.number
     return f"{table.name}+{len(table.beside)} {place} {shard.parts}/{len(table.shards)}"

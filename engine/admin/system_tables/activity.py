@@ -80,7 +80,10 @@ def _wait(line: LockInfo | None) -> tuple[str | None, list[str]]:
 
 
 def _lock_row(line: LockInfo, leased: Mapping[str, LeasedLock]) -> Row:
-    """Return a lock's row. `leased` holds the locks with a TTL, which block advisory locks of the same name."""
+    """Return the `duckraft.locks` row of a held or awaited lock.
+
+    `leased` has the locks with a TTL, which block advisory locks of the same name.
+    """
     kind, *name = line.resource
     held = leased.get(str(name[0])) if kind == "advisory" and isinstance(name[0], str) else None
     return (

@@ -80,7 +80,7 @@ def _replicas(gateway: Gateway) -> Sequence[Row]:
 
 
 def _replication(gateway: Gateway) -> Sequence[Row]:
-    """Return the replication summary row. Some values are NULL without a primary."""
+    """Return the row of `duckraft.replication` (mode, primary, lag, quorum), or none without a cluster."""
     if gateway.cluster is None:
         return []
     replicas = gateway.cluster.replicas()

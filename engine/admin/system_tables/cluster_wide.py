@@ -38,7 +38,7 @@ _WHERE = (
 
 
 def tables(known: Mapping[str, SystemTable]) -> list[SystemTable]:
-    """Derive the cluster-wide tables from the per-node tables in `known`."""
+    """Define the `all_…` system tables, each of which combines a per-node table's rows from every node."""
     return [_table(known[name]) for name in PER_NODE_TABLES]
 
 

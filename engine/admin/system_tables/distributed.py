@@ -45,7 +45,7 @@ def clause_of(one: DistributedTable) -> str:
 
 
 def holds(one: DistributedTable, group: str) -> str:
-    """Return a readable description of the rows that a group stores."""
+    """Describe which keys of a table a replication group stores, such as `3 of 12 hash parts` or its ranges."""
     strategy = one.table.strategy
     parts = [part for part, name in enumerate(one.groups) if name == group]
     if "hash" in strategy.kind and len(parts) > 1:

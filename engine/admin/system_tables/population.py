@@ -42,9 +42,9 @@ def _mentioned(text: str) -> frozenset[str]:
 
 
 def fill_system_tables(gateway: Gateway, text: str) -> None:
-    """Populate the system tables that the statement `text` may read.
+    """Refresh the rows of the `duckraft.*` system tables that an SQL text mentions, before it runs.
 
-    If it names only tables in `LISTS`, no shard is queried.
+    Distributed tables' row counts are also refreshed if it may read them from `duckdb_tables()` or `pg_class`.
     """
     if gateway.catalog.grouped and _ROW_COUNTS.search(text):
         from .distributed import refresh_row_counts  # Imported lazily: few databases have groups.
@@ -58,7 +58,7 @@ def fill_system_tables(gateway: Gateway, text: str) -> None:
 
 
 def fill_list(gateway: Gateway, name: str) -> None:
-    """Populate only one table of `LISTS`, so that no shard can block the statement."""
+    """Refresh the rows of one named system table, without the shard scan that could block the statement."""
     _fill_named(gateway, [name], asks_shards=False)
 
 
@@ -87,7 +87,7 @@ def _fill_named(gateway: Gateway, names: list[str], *, asks_shards: bool, with_s
 
 
 def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
-    """Return the contents of the named tables, each after the tables that it reads."""
+    """Compute the (DDL, name, rows) of the named system tables, each after the tables that it reads."""
     found: list[Content] = []
     for name in dict.fromkeys(names):
         table = _lists().get(name)
@@ -103,7 +103,7 @@ def _listed(gateway: Gateway, names: Iterable[str]) -> list[Content]:
 
 
 def _lists() -> dict[str, SystemTable]:
-    """Return the system tables by name, except those of `shards.py`."""
+    """Return the system tables' definitions by name, except `tables`, `shards` and `statistics`."""
     from .registry import LISTS  # Imported lazily: only statements on system tables need it.
 
     return LISTS

@@ -81,7 +81,10 @@ def check_target(statement: Statement) -> None:
 
 
 def check_may_create_in(schema: str) -> None:
-    """Deny users the schema of incremental views, where a table could receive any other table's changed rows."""
+    """Raise ProgrammingError (42501) if a user would create an object in the schema of incremental views.
+
+    A table there could receive any other table's changed rows.
+    """
     if schema.lower() == capture.SCHEMA and CREATOR_ROLE.get() not in ("", NO_USER):
         raise ProgrammingError(f"permission denied for schema {capture.SCHEMA}", sqlstate="42501")
 

@@ -106,10 +106,10 @@ _T = TypeVar("_T")
 def contents(
     gateway: Gateway, connection: duck.Connection, names: Collection[str], *, with_states: bool
 ) -> list[Content]:
-    """Return the contents of `duckraft.tables` and `duckraft.shards`, as far as they are in `names`.
+    """Count the shards' rows, and return (DDL, name, rows) of `duckraft.tables` and `duckraft.shards`, if named.
 
-    The view `duckraft.statistics` is recreated if it is named and outdated. `duckraft.tables` lists the state and delta
-    tables of incremental views only `with_states`.
+    The view `duckraft.statistics` is recreated if it is named and outdated. `duckraft.tables` lists the internal tables
+    of incremental views only `with_states`.
     """
     if "statistics" in names:
         retry_on_catalog_change(gateway, lambda: _refresh_statistics_view(gateway, connection))
@@ -171,7 +171,7 @@ def _statistics_sql(table: Table, number: int) -> str:
 
 
 def shard_rows(gateway: Gateway, connection: duck.Connection, tables: Iterable[Table]) -> list[Row]:
-    """Return the rows of `duckraft.shards` for these tables."""
+    """Return a `duckraft.shards` row (location, row count, size) for each shard of non-distributed tables."""
     catalog = gateway.catalog
     rows: list[Row] = []
     for table in tables:
@@ -206,7 +206,10 @@ def _name(row: Row) -> tuple[str, str]:
 
 
 def table_rows(gateway: Gateway, tables: Iterable[Table], shards: Sequence[Row]) -> list[Row]:
-    """Return the rows of `duckraft.tables` for these tables. `shards` comes from `shard_rows`."""
+    """Return a `duckraft.tables` row (sharding, keys, row count) for each given non-distributed table.
+
+    `shards` comes from `shard_rows`.
+    """
     counts, colocated = Counter[tuple[str, str]](), defaultdict[object, list[Table]](list)
     for row in shards:
         counts[_name(row)] += row[7] or 0

@@ -45,7 +45,7 @@ _COLUMNS = (
 
 
 def statement_row(stats: StatementStats) -> Row:
-    """Return the `duckraft.statements` row for one statement shape."""
+    """Return the `duckraft.statements` row (calls, latencies, rows) of one normalized statement."""
     calls, total_ms = stats.calls, stats.total_s * 1000
     return (
         stats.shape.statement,

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def shown_names(names: Iterable[TableKey]) -> str:
-    """Format the table names of a task for display."""
+    """Join table names with commas, omitting the schema `main`."""
     return ", ".join(name if schema == "main" else f"{schema}.{name}" for schema, name in names)
 
 

@@ -46,7 +46,7 @@ _DDL_VERBS = ("ALTER", "CREATE", "DROP", "COMMENT")
 
 
 def replay_position(gateway: Gateway, source: Source) -> ReplayPosition:
-    """Return a standby's replay position. Raises errors.Error."""
+    """Return how far a standby has replayed its source's WAL, by its catalog and its shards. Raises errors.Error."""
     return _later(source.place, _place_of_shards(gateway, source))
 
 
@@ -146,7 +146,10 @@ class Applier:
                 self._adopt_catalog(catalog, _place_at(change))
 
     def _adopt_catalog(self, catalog: Catalog, place: ReplayPosition) -> None:
-        """Save and adopt a catalog of the source. The caller holds `turn` and the write lock."""
+        """Save a catalog of the source with the replay position, and make it the standby's current one.
+
+        The caller holds `turn` and the write lock.
+        """
         gateway, before = self._gateway, self._gateway.catalog
         source = replace(self._source, place=place)
         after = replace(self._as_own(catalog, source), pending=None)
@@ -213,7 +216,10 @@ class Applier:
             self._conclude_replacement()
 
     def _conclude_replacement(self) -> None:
-        """Rename a replacement table as its shards have, since the source's catalog may be slow to arrive."""
+        """Finish a replayed CREATE OR REPLACE TABLE in the catalog, once the shards have renamed the new table.
+
+        The source's own catalog may be slow to arrive.
+        """
         gateway = self._gateway
         with self._turn, gateway.write_lock:
             for table in gateway.catalog.tables.values():
@@ -244,7 +250,10 @@ class Applier:
             self._shard_position = place
 
     def _commit_held(self, catalog: Catalog, pending: PendingChange) -> bool:
-        """Apply the batched commits and return True, unless that would leave the pending DDL on only some shards."""
+        """Replay the commits buffered during multi-shard DDL, and adopt its catalog once all shards have the DDL.
+
+        Roll back and return False if only some of them would have it, and otherwise return True.
+        """
         gateway, last = self._gateway, _place_at(self._waiting[-1])
         place = replace(last, resume=self.place.resume)
         with self._turn, gateway.write_lock:
@@ -314,7 +323,10 @@ class Applier:
                 size_bytes = 0
 
     def _lock_rows(self, transaction: Transaction, numbers: set[int]) -> None:
-        """Wait for SERIALIZABLE readers of these shards. The log does not say which tables a commit writes."""
+        """Exclusively lock all tables' rows on these shards, to wait for SERIALIZABLE readers.
+
+        The log does not say which tables a commit writes. Raises LockTimeoutError after a second.
+        """
         locks = self._gateway.transactions.locks
         for table in self._gateway.catalog.ready_tables():
             try:

@@ -98,7 +98,10 @@ class Standby:
         return StandbyStatus(source.location, source.timeline, place.position, as_of_us, lag_s, trouble)
 
     def promote(self, *, waits: bool = True) -> StandbyStatus:
-        """Make the standby writable. With `waits`, the rest of the archive is applied first."""
+        """Make the standby writable, and return its final replay status.
+
+        With `waits`, the rest of the archive is applied first.
+        """
         self._check()
         if waits:
             self._catch_up()
@@ -227,7 +230,10 @@ class Standby:
 
 
 def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
-    """Yield the new changes. If reading fails, those already read are still applied. Raises errors.Error."""
+    """Yield new commits and catalog changes from the source's archived WAL. Raises errors.Error.
+
+    If reading fails, those already read are still applied.
+    """
     try:
         yield from changes.read()
     except Error as error:
@@ -238,9 +244,9 @@ def _read(changes: Changes, applier: Applier) -> Iterator[Change]:
 
 
 def _timeline_error(timeline: Timeline, own: str) -> Error | None:
-    """Return an error if the source may have left a timeline, or else None. Raises errors.Error.
+    """Return an error if the followed timeline is gone from the archive or is not the newest, or else None.
 
-    `own` is the timeline of the standby's own archive, which is ignored.
+    `own` is the timeline of the standby's own archive, which is ignored. Raises errors.Error.
     """
     names = [one.name for one in timelines(timeline.objects) if one.name != own]
     where = f'the archive "{timeline.objects.location}"'

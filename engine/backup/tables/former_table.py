@@ -35,12 +35,12 @@ def sql_name(name: Name) -> str:
 
 
 def folded(name: Name) -> Name:
-    """Return a name in lowercase, as the catalog keys it."""
+    """Return a (schema, name) pair in lowercase, as the catalog keys it."""
     return name[0].lower(), name[1].lower()
 
 
 def display_name(name: Name) -> str:
-    """Format a name for display."""
+    """Format a (schema, name) pair as `schema.name`, omitting the schema `main`."""
     return name[1] if name[0].lower() == "main" else ".".join(name)
 
 
@@ -75,7 +75,10 @@ class FormerTable:
 
     @classmethod
     def of(cls, past: Gateway, table: Table, source: Gateway) -> FormerTable:
-        """Describe a table of `past`. `source` is that database, or a group that stores it. Raises errors.Error."""
+        """Collect a table's DDL, constraints, sequences and triggers from the restored database `past`.
+
+        `source` is that database, or a replication group that stores the table. Raises errors.Error.
+        """
         catalog, stored = past.catalog, source.catalog.tables[table.key]
         drawn = sequences_used_by(past, [table])
         owned = [one for one in catalog.sequences if one.owner == table.key and one not in drawn]
@@ -167,7 +170,7 @@ class FormerTable:
         return f"{named}{key.kind} ({', '.join(key.parts)}){timing}"
 
     def constraint_names(self, made: list[Constraint]) -> list[str]:
-        """Return the user-given constraint names, in the order of a new table's constraints `made`."""
+        """Return the name that a user had given each of a recreated table's constraints, or "" for none."""
         given: dict[str, list[str]] = {}
         for one, name in self.constraints:
             given.setdefault(one.text, []).append(name)

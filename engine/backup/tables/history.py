@@ -35,7 +35,7 @@ class ObjectPrivileges:
 
     @classmethod
     def on(cls, target: Object, access: Access) -> ObjectPrivileges:
-        """Read the privileges on an object from `access`."""
+        """Return an object's owner and grants, by role identity, and whether it has row-level security."""
 
         def identity(name: str) -> str:
             return name if name in ("", PUBLIC) else access.role(name).identity
@@ -59,7 +59,10 @@ class ObjectPrivileges:
         )
 
     def given(self, target: Object, access: Access) -> Access:
-        """Return `access` with exactly these privileges on an object, for the roles that still exist."""
+        """Return a copy of the access rules in which an object has exactly this owner and these grants.
+
+        Dropped roles are left out. Row-level security is restored without its policies.
+        """
         names = {role.identity: role.name for role in access.roles.values()} | {PUBLIC: PUBLIC}
         changed = access.without_objects([target]).with_owner(target, names.get(self.owner, ""))
         for identity, privileges in self.grants.items():
@@ -96,11 +99,11 @@ class TableHistory:
                 self.has_successor = self.has_successor or catalog.uncommitted is None
 
     def privileges(self, key: Name) -> ObjectPrivileges:
-        """Return the privileges to restore on the table or one of its sequences."""
+        """Return the owner and grants that a table or sequence had at the restore target and has not lost since."""
         return ObjectPrivileges.on((RELATION, *key), self._then.access) & self._rights[key]
 
     def last_drawn(self, sequence: FormerSequence) -> int | None:
-        """Return the furthest value that a sequence may have issued, then or since."""
+        """Return the furthest value that a sequence may have issued, even after the restore target, or None."""
         return self._last[sequence.kept.key]
 
     def is_continuous(self, sequence: FormerSequence) -> bool:
@@ -138,7 +141,7 @@ class TableHistory:
 
 
 def catalogs_after(restored: Restored, timelines: Sequence[Timeline], scratch: Path) -> Iterator[Catalog]:
-    """Yield the catalogs after a state that was restored from the first timeline. Raises errors.Error."""
+    """Yield every archived catalog version after a restore point, across timelines. Raises errors.Error."""
     first, *later = timelines
     yield from _catalogs(first, restored.position, scratch)
     for timeline in later:

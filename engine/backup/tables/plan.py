@@ -70,7 +70,10 @@ class Plan:
         self._add_triggers()
 
     def _sharding(self) -> str:
-        """Return the clauses that shard and place the table."""
+        """Return the sharding and placement clauses for the restored table's CREATE TABLE.
+
+        Replication groups that no longer exist are left out, with a warning.
+        """
         former, known = self._former, self._gateway.groups
         one = former.catalog.grouped.get(former.table.key)
         if one is None:
@@ -193,7 +196,10 @@ class Plan:
                 self.privileges[target] = privileges
 
     def _add(self, addition: Addition) -> bool:
-        """Queue a statement for after the load and return True, or warn and return False for a renamed table."""
+        """Plan a foreign key or trigger to be created after the rows are loaded, and return True.
+
+        If the table is restored under another name, record a warning instead and return False.
+        """
         if self._is_copy:
             self.notices.append(addition.left_out("the table has a different name"))
         else:

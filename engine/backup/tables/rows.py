@@ -31,9 +31,9 @@ Execute = Callable[[str, Parameters, pa.RecordBatchReader | None], Result]
 def load_rows(
     running: Gateway, past: Gateway, former: FormerTable, folder: Path, execute: Execute, table: Name
 ) -> int:
-    """Insert the rows of a restored database or group, and return their count. Raises errors.Error.
+    """Copy a table's rows from a restored database into the running one, and return their count.
 
-    `folder` holds the temporary file, if one is needed.
+    `folder` holds the temporary file, if one is needed. Raises errors.Error.
     """
     name = f"restored_{uuid.uuid4().hex}"
     file, query = quote_string(str(folder / f"{name}.duckdb")), former.rows_sql(past)

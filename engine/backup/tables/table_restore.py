@@ -117,7 +117,10 @@ def restore_table(
 def _restore_groups(
     gateway: Gateway, place: ScratchPlace, timeline: Timeline, target: Target
 ) -> dict[GroupOutline, Restored]:
-    """Restore all groups, since any may have decided a commit that the table's groups have only prepared."""
+    """Restore every replication group to the target time in the scratch folder, and return what each reached.
+
+    All are needed, since any may have decided a commit that the table's groups have only prepared.
+    """
     time_us = target.time_us or just_before(timeline, (target.position or 0) + 1).time_us or 0
     for one in gateway.shared(Companions):
         if one.reached_us() < time_us:
@@ -130,7 +133,10 @@ def _restore_groups(
 def _former(
     place: ScratchPlace, groups: Iterable[GroupOutline], name: Name
 ) -> tuple[FormerTable, list[Path]]:
-    """Return the past table, and the restored databases that together hold each of its rows once."""
+    """Return a table's definition at the restore target, and the restored directories that have its rows.
+
+    Together they have each row once. Raises OperationalError (55000) if it was being altered or resharded.
+    """
     with place.opened() as past:
         table = _find(past, name)
         one = past.catalog.grouped.get(table.key)
@@ -149,9 +155,9 @@ def _former(
 
 
 def _check_is_free(gateway: Gateway, name: Name, *, is_own: bool) -> None:
-    """Raise ProgrammingError (42P07) if the name is in use.
+    """Raise ProgrammingError (42P07) if the name for a restored table is taken, or a view or macro mentions it.
 
-    `is_own` means that it is the table's original name, and no other table has had it since.
+    Mentions are allowed with `is_own`: it is the table's original name, and no other table has had it since.
     """
     if (RELATION, *folded(name)) in gateway.catalog.objects():
         raise ProgrammingError(
@@ -269,7 +275,10 @@ def _load(
 
 
 def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> None:
-    """Restore the catalog properties that the DDL does not set, within the same transaction."""
+    """Set a restored table's privileges, constraint names, replication mode and pinning in the catalog.
+
+    Its DDL does not set them. This is part of the restore's transaction.
+    """
     gateway = context.gateway
     with (
         locked_for_ddl(context, Statement("GRANT")),
@@ -288,7 +297,7 @@ def _finish(context: Context, former: FormerTable, plan: Plan, name: Name) -> No
 
 
 def _with_constraint_names(connection: duck.Connection, former: FormerTable, table: Table) -> Table:
-    """Return the restored table with the names that users had given its checks and local keys."""
+    """Return the restored table with the names that users had given its CHECK and per-shard unique constraints."""
     made = [one for one, _ in declared_constraints(connection, table)]
     names = former.constraint_names(made)
     if not table.has_bare_shards:

@@ -73,11 +73,11 @@ class Applier:
         self._can_upsert = is_primary and not table.global_keys and key >= set(map(folded, table.shard_key))
 
     def truncate(self) -> None:
-        """Delete all rows."""
+        """Delete all rows of the mirror table, in the session's open transaction."""
         self._session.execute(f"DELETE FROM {self._table}").close()
 
     def insert(self, texts: _Texts) -> None:
-        """Insert rows, given as columns of the source's text."""
+        """Insert rows, given as Arrow columns of PostgreSQL text, into the mirror table. `overwrites` upserts."""
         self._insert(range(len(self._columns)), texts, self._copy_tail()).close()
 
     def insert_from(self, table: str) -> int:
@@ -89,7 +89,7 @@ class Applier:
         return int(self._session.execute(f"SELECT count(*) FROM {table}").fetchall()[0][0])
 
     def checksum(self, texts: _Texts | None = None) -> tuple[int, int]:
-        """Return the count and checksum of the table's rows, or of what these rows of the source would be here."""
+        """Return the row count and checksum of the mirror table, or of given PostgreSQL rows after conversion."""
         positions = range(len(self._columns))
         values = (self._name(at) if texts is None else self._value(self._name(at), at) for at in positions)
         row = f"CAST([{', '.join(f'CAST({value} AS VARCHAR)' for value in values)}] AS VARCHAR)"
@@ -126,7 +126,10 @@ class Applier:
             self._insert(everything, _texts(whole, everything), tail).close()
 
     def _insert(self, positions: Sequence[int], texts: _Texts, tail: str = "") -> Result:
-        """Insert the source's text into the columns at `positions`, converted, with `tail` ending the SQL."""
+        """Run an INSERT that converts columns of PostgreSQL text into some columns of the mirror table.
+
+        `tail` is appended to the SQL, for ON CONFLICT or RETURNING. The statement's result is returned.
+        """
         names = ", ".join(map(self._name, positions))
         values = ", ".join(self._value(self._name(at), at) for at in positions)
         rows = self._rows(positions, texts, [self._columns[at][0].name for at in positions])
@@ -229,7 +232,7 @@ class Applier:
 
 
 def diverged() -> DataError:
-    """Return the error for a change whose row is missing."""
+    """Return the DataError for a replicated update or delete whose row does not exist in the mirror."""
     return DataError(
         "an update or delete is for a row that does not exist here",
         sqlstate="22000",

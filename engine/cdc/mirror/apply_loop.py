@@ -29,7 +29,7 @@ _BACKLOG_SHARE, _BACKLOG_MAX_S = 0.25, 10.0
 
 
 def sample(control: Connection, subscription: Subscription, progress: Progress) -> source.SlotState:
-    """Return the state of the slot, and record it in `progress`. Raises errors.Error."""
+    """Query the publisher's replication slot, record its state in `progress` and return it. Raises errors.Error."""
     asked_at_s = time.monotonic()
     progress.observe(state := source.slot_state(control, subscription.slot), asked_at_s)
     return state
@@ -65,9 +65,10 @@ class Stream:
         self._sampled_at_s = self._compared_at_s = float("-inf")
 
     def run(self, connection: Connection, tend_copies: Callable[[], bool]) -> None:
-        """Apply changes until a copy is ready to join.
+        """Apply PostgreSQL's replication stream in batches, committing each and confirming the slot.
 
-        `tend_copies` starts a copy if one is due, and returns whether an earlier one is running.
+        Return when a newly copied table needs the stream restarted from its LSN. `tend_copies` starts a table copy if
+        one is due, and returns whether an earlier one is running.
         """
         batch, began_at_s, full_at_s = self._batch, float("-inf"), time.monotonic() + self._backlog_s()
         for is_drained, wants_reply in self._boundaries(connection, tend_copies):
@@ -180,7 +181,10 @@ class Stream:
         progress.lsn, progress.error = lsn, None
 
     def _confirm(self, connection: Connection, *, is_copying: bool) -> None:
-        """Confirm the slot, unless a copy needs the changes since its snapshot. Sending zero leaves the slot as is."""
+        """Report the committed LSN to the publisher, so that it may discard the WAL before it.
+
+        While a table copy needs the changes since its snapshot, zero is sent, which leaves the slot as it is.
+        """
         is_held = is_copying or any(
             one.stale and (one.stale.staged or one.is_joining) for one in self._current().tables
         )

@@ -71,7 +71,10 @@ class Batch:
         return bool(self._changed)
 
     def add(self, message: pgoutput.Message | None, size: int, end_lsn: int | None = None) -> bool:
-        """Add the next message, of `size` bytes. Return False once all commits before `end_lsn` are added."""
+        """Process one logical replication message: buffer its row change, or track transactions and columns.
+
+        Return False once all commits before `end_lsn` are added.
+        """
         match message:
             case pgoutput.Change():
                 if table := self._tables.get(message.oid) or self._open(message.oid):
@@ -100,7 +103,7 @@ class Batch:
         return end_lsn is None or self.lsn < end_lsn
 
     def flush(self) -> None:
-        """Write all changes into the transaction, which is open afterwards."""
+        """Write the buffered row changes to the mirror tables, beginning a transaction but not committing it."""
         self._begin()
         for oid, table in self._changed.items():
             with table_errors(self._name, table.mirrored):
@@ -128,7 +131,10 @@ class Batch:
             self.flush()
 
     def _open(self, oid: int) -> _Table | None:
-        """Prepare a table for the stream's current columns, or return None if its changes are not needed."""
+        """Create and return the change buffer and writer for a source table's OID, or None if it is not needed.
+
+        Raises TableError if the stream's columns are not the expected ones.
+        """
         if (mirrored := self._mirrored.get(oid)) is None:
             return None
         known, columns = mirrored.source.columns, self._columns[oid]

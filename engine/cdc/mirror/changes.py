@@ -47,7 +47,10 @@ class KeyedChanges:
         """Patched rows have left these stored keys. DuckDB cannot give them to other rows in the same UPDATE."""
 
     def add(self, change: Change) -> bool:
-        """Add a change, or return False if the earlier changes must be applied first. Raises DataError."""
+        """Merge a replicated insert, update or delete into the buffered net change of its key.
+
+        Return False, without adding it, if the buffered changes must be applied first. Raises DataError.
+        """
         old, new = change.old, change.new
         if new is not None and old is not None and UNCHANGED in new:
             new = _completed(new, old)
@@ -76,7 +79,7 @@ class KeyedChanges:
         return True
 
     def net(self) -> NetChanges:
-        """Return the net effect of all added changes."""
+        """Return the buffered row changes reduced to keys to delete, partial and full updates, and inserts."""
         net = NetChanges(list(self._deleted))
         for key, (stored_key, row) in self._rows.items():
             if stored_key is None:
@@ -106,7 +109,10 @@ class OverwritingChanges(KeyedChanges):
         return is_added
 
     def net(self) -> NetChanges:
-        """Return net changes in which every written row replaces the stored one, even if it was deleted afterwards."""
+        """Return the buffered changes as upserts and deletes, for a table that may already have the inserted keys.
+
+        A key that was inserted and then deleted is therefore deleted too.
+        """
         net = super().net()
         sources = {key for rows in net.patched.values() for key, _ in rows}
         replaced = self._written - sources - set(map(self._key_of, net.updated + net.inserted))
@@ -120,7 +126,7 @@ class KeylessChanges:
         self._counts: Counter[Values] = Counter()
 
     def add(self, change: Change) -> bool:
-        """Add a change and return True. Raises DataError."""
+        """Count a keyless table's old row as removed and its new row as added, and return True. Raises DataError."""
         old, new = change.old, change.new
         if not change.is_insert:
             if old is None or not change.is_full or UNCHANGED in old:
@@ -132,13 +138,16 @@ class KeylessChanges:
         return True
 
     def net(self) -> NetChanges:
-        """Return the net effect of all added changes."""
+        """Return the rows to insert and how many copies of each to delete, after opposite changes cancel out."""
         deleted = {row: -count for row, count in self._counts.items() if count < 0}
         return NetChanges(deleted_rows=deleted, inserted=list(self._counts.elements()))
 
 
 def _completed(new: Values, old: Values) -> Values:
-    """Fill a row's UNCHANGED values from an older version, where it has them. Such a value is never NULL."""
+    """Return an updated row with the TOAST values that PostgreSQL omitted taken from an older version.
+
+    A NULL there is not taken, since an omitted value is never NULL.
+    """
     return tuple(
         before if value is UNCHANGED and before is not None else value
         for value, before in zip(new, old, strict=True)

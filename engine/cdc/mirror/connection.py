@@ -40,7 +40,7 @@ class SourceError(OperationalError):
 
 
 def address_of(conninfo: str) -> str:
-    """Return the part of a connection string that is safe to show. Raises errors.Error if the string is invalid."""
+    """Return a connection string's `host:port/dbname`, which is safe to show. Raises errors.Error if invalid."""
     options = _parse(conninfo)
     port = f":{options['port']}" if "port" in options else ""
     return (

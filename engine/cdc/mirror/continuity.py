@@ -27,7 +27,11 @@ class GapError(ProgrammingError):
 
 
 def check_slot(subscription: Subscription, state: SlotState, lsn: int) -> None:
-    """Raise errors.Error unless the slot has exactly the committed changes from an LSN on."""
+    """Raise errors.Error unless the publisher's replication slot can resume at an LSN without a gap.
+
+    It cannot if it is missing, invalidated, two-phase or already past the LSN, or the publisher was replaced or
+    restored.
+    """
     slot = f'replication slot "{subscription.slot}"'
     check_is_one_phase(subscription.slot, state)
     if state.confirmed_lsn is None:
@@ -55,10 +59,10 @@ def check_is_one_phase(slot: str, state: SlotState) -> None:
 def check_history(
     connection: Connection, subscription: Subscription, state: SlotState, origin: Origin
 ) -> None:
-    """Read the end of the applied WAL again, and raise GapError unless its last transaction is the same.
+    """Raise GapError if the last applied transaction is no longer in the publisher's WAL, by streaming it again.
 
-    A slot is behind the mirror after a crash of the publisher, but also after a restore that has since written more
-    WAL.
+    This is checked only if the slot is behind the mirror, as after a crash of the publisher, but also after a restore
+    that has since written more WAL.
     """
     confirmed, last = state.confirmed_lsn or 0, origin.last_commit
     if last is None or confirmed >= origin.lsn:

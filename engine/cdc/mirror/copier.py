@@ -75,7 +75,10 @@ class Copier:
         self._connect = partial(Connection, subscription.conninfo, check)
 
     def run(self, tables: Sequence[MirroredTable]) -> None:
-        """Copy tables, and record the LSN from which they need the stream."""
+        """Copy tables from a PostgreSQL snapshot into their mirrors, and record the LSN at which streaming resumes.
+
+        Large copies go through staging tables, so that they can be resumed.
+        """
         with closing(self._connect(is_replication=True)) as snapshot:
             lsn = source.begin_snapshot(snapshot)
             parts = self._prepare(snapshot, tables)
@@ -135,7 +138,10 @@ class Copier:
         return count
 
     def _stage(self, snapshot: Connection, part: _Part, lsn: int) -> int:
-        """Copy the blocks that the staging table lacks. Return the LSN of the first snapshot that it has rows of."""
+        """Copy a large PostgreSQL table into a staging table in committed steps, resuming an earlier attempt.
+
+        Return the LSN of the first snapshot from which the staging table has rows.
+        """
         staging, staged = (
             _staging(self._name, part.now),
             part.table.stale.staged if part.table.stale else None,
@@ -236,7 +242,10 @@ class Copier:
             self._session.execute("BEGIN").close()
 
     def _commit(self) -> int:
-        """Commit, and return the origin's generation. Reading it stops a deposed primary overwriting a newer copy."""
+        """Commit the copy's transaction, and return the copy counter stored with the subscription's position.
+
+        Reading that counter stops a deposed primary from overwriting a newer copy.
+        """
         generation = origins.generation(self._session, self._name)
         self._check()
         origins.commit(self._session)
@@ -250,7 +259,10 @@ class Copier:
 
     @contextmanager
     def _table_errors(self, table: MirroredTable) -> Iterator[None]:
-        """Attribute errors and lock timeouts on either side to one table, so that it cannot block the other copies."""
+        """Convert the block's permanent errors and lock timeouts, here or on the publisher, to a TableError.
+
+        That blames one table, so that it cannot block the other copies.
+        """
         try:
             with table_errors(self._name, table):
                 yield

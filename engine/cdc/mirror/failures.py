@@ -35,7 +35,7 @@ def is_permanent(error: Error) -> bool:
 
 @contextmanager
 def table_errors(subscription: str, table: MirroredTable) -> Iterator[None]:
-    """Convert the block's permanent errors to a TableError."""
+    """Reraise the block's non-retryable errors as a TableError that names the mirrored table and a remedy."""
     try:
         yield
     except Error as error:

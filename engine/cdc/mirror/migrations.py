@@ -30,7 +30,10 @@ _FORMER_NAME = "the former name of a mirrored table"
 def matched(
     subscription: Subscription, published: dict[int, SourceTable]
 ) -> dict[tuple[str, str], SourceTable]:
-    """Match each local table to its source by name, since a table may have been swapped in, or else by OID."""
+    """Return the published PostgreSQL table for each mirror table that still has one.
+
+    They are matched by name, since a table may have been swapped in, or else by OID.
+    """
     oids = {one.key: one.source.oid for one in subscription.tables}
     # Several published names may fold to one here. The table's own source then comes last, and stays.
     ordered = sorted(published.values(), key=lambda one: oids.get(schema.local_key(one)) == one.oid)
@@ -44,7 +47,7 @@ def matched(
 
 
 def new_table(session: LocalSession, published: SourceTable) -> MirroredTable:
-    """Return the record of a table that is not mirrored yet. Raises errors.Error if it cannot be."""
+    """Build the catalog record for mirroring a newly published table. Raises errors.Error if it cannot be."""
     catalog, name = session.context.gateway.catalog, schema.local_name(published)
     schema.check_names([published])
     if (other := catalog.subscription_of(schema.local_key(published))) is not None:
@@ -176,7 +179,10 @@ class Migrations:
         self._mark(table.made_stale("", self._progress.as_of_us).with_former(now), "its columns have changed")
 
     def _add(self, table: MirroredTable) -> None:
-        """Register a new table for the copier to create. If a user takes the name first, no row is erased."""
+        """Add a newly published table to the subscription as not yet copied, so that the copy thread creates it.
+
+        If a user takes the name first, no row is erased.
+        """
         self._free(table.key)
         records.put_table(self._gateway, self._name, replace(table, stale=schema.NEW, keeps_rows=True))
 

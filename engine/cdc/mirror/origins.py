@@ -31,7 +31,10 @@ class Origin:
 
 
 def create(session: LocalSession, name: str, lsn: int) -> None:
-    """Create a subscription's origin at its slot's LSN, replacing any left by a crash."""
+    """Store a new subscription's start LSN in `pg_replication.origins`, creating that table if necessary.
+
+    A row left by a crash is replaced.
+    """
     if session.context.gateway.catalog.table(*ORIGINS) is None:
         session.execute(f"CREATE SCHEMA IF NOT EXISTS {ORIGINS[0]}").close()
         session.execute(
@@ -45,7 +48,7 @@ def create(session: LocalSession, name: str, lsn: int) -> None:
 
 
 def drop(session: LocalSession, name: str) -> None:
-    """Remove a dropped subscription's origin, and the whole schema if no subscription remains."""
+    """Delete a subscription's stored replication position, or the whole schema if no subscription remains."""
     if session.context.gateway.catalog.subscriptions:
         session.execute(f"DELETE FROM {_TABLE} WHERE subscription = ?", [name]).close()
     else:
@@ -53,7 +56,10 @@ def drop(session: LocalSession, name: str) -> None:
 
 
 def read(session: LocalSession, name: str) -> Origin:
-    """Read an origin under a row lock, which waits for any batch that a failover has left in doubt."""
+    """Return a subscription's stored replication position. Raises ProgrammingError (42704) if it has none.
+
+    It is read under a row lock, which waits for any batch that a failover has left in doubt.
+    """
     table = session.context.gateway.catalog.table(*ORIGINS)
     if table is not None and table.columns[-1].name != "last_commit":
         session.execute(f"ALTER TABLE {_TABLE} ADD COLUMN IF NOT EXISTS last_commit VARCHAR").close()
@@ -70,14 +76,14 @@ def read(session: LocalSession, name: str) -> Origin:
 
 
 def generation(session: LocalSession, name: str) -> int:
-    """Return an origin's generation, without locking it."""
+    """Return the counter of completed table copies from a subscription's position row, without locking it."""
     return int(
         session.execute(f"SELECT generation FROM {_TABLE} WHERE subscription = ?", [name]).fetchall()[0][0]
     )
 
 
 def advance(session: LocalSession, name: str, expected: Origin, new: Origin) -> None:
-    """Update the origin. Raises SerializationError if another worker has advanced it."""
+    """Update a subscription's stored replication position. Raises SerializationError unless it was `expected`."""
     commit = " ".join(map(str, (new.lsn, *(new.last_commit or ()))))
     result = session.execute(
         f"UPDATE {_TABLE} SET lsn = ?, generation = ?, as_of_us = ?, last_commit = ?"

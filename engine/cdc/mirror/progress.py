@@ -42,7 +42,10 @@ class Progress:
         return max(0.0, time.monotonic() + self._clock_s - self.as_of_us / 1e6) if self.as_of_us else None
 
     def observe(self, state: SlotState, asked_at_s: float) -> None:
-        """Record a sample of the source's state that was requested at the monotonic time `asked_at_s`."""
+        """Record a sample of the publisher's clock, WAL position and retained WAL, for computing the lag.
+
+        It was requested at the monotonic time `asked_at_s`.
+        """
         self._clock_s = state.time_us / 1e6 - asked_at_s
         self.retained_bytes = state.retained_bytes
         self._unreached.append(state)
@@ -52,7 +55,7 @@ class Progress:
         return max([self.as_of_us, *(one.time_us for one in self._unreached if one.wal_lsn <= lsn)])
 
     def reach(self, lsn: int, time_us: int = 0) -> None:
-        """Record that readers see everything before an LSN, and everything up to a time."""
+        """Advance the time up to which the mirror is current, now that all commits before an LSN are visible."""
         while self._unreached and self._unreached[0].wal_lsn <= lsn:
             time_us = max(time_us, self._unreached.popleft().time_us)
         self.as_of_us = max(self.as_of_us, time_us)

@@ -90,7 +90,10 @@ def catalog_snapshot(connection: Connection) -> Iterator[None]:
 def published_tables(
     connection: Connection, subscription: Subscription, *, is_for_copy: bool = False
 ) -> dict[int, SourceTable]:
-    """Return, by OID, the tables under whose names the publications send changes."""
+    """Read the definitions of a subscription's published tables from PostgreSQL, and return them by OID.
+
+    A partition counts as its topmost published ancestor. Raises ProgrammingError (42704) for a missing publication.
+    """
     names = ", ".join(map(quote_string, subscription.publications))
     found = {
         name for (name,) in connection.query(f"SELECT pubname FROM pg_publication WHERE pubname IN ({names})")
@@ -176,7 +179,10 @@ def _with_row_filter(
     *,
     is_for_copy: bool,
 ) -> SourceTable:
-    """Add the row filter. Deparsing locks the table, so the known text is reused if unchanged or the table is busy."""
+    """Return a published table's definition with its publications' WHERE filters, read from PostgreSQL.
+
+    Deparsing locks the table, so the known text is reused if it is unchanged or the table is busy.
+    """
     if not all((one["entry"] or {}).get("prqual") for one in entries):
         return table
     text = known.row_filter if known is not None and known.membership == table.membership else _UNKNOWN_FILTER
@@ -220,7 +226,10 @@ def began_empty(connection: Connection, root: SourceTable, partitions: Sequence[
 
 
 def values_of_old_rows(connection: Connection, table: SourceTable, column: SourceColumn) -> set[str | None]:
-    """Return what a column has in rows from before it was added, unless they were rewritten, for each partition."""
+    """Return the distinct defaults (`attmissingval`) that a PostgreSQL column has in rows older than itself.
+
+    Each partition contributes one. Rewritten rows may have other values.
+    """
     rows = connection.query(
         f"SELECT array_to_string(attmissingval, '') FROM pg_attribute WHERE attrelid = ANY(ARRAY{table.leaves}::oid[])"
         f" AND attname = {quote_string(column.name)}"

@@ -12,7 +12,7 @@ from ...gateway.table_format import check_upgraded
 
 
 def find(gateway: Gateway, name: str) -> Subscription:
-    """Return the subscription of this name."""
+    """Return the catalog's subscription of this name. Raises ProgrammingError (42704)."""
     for subscription in gateway.catalog.subscriptions:
         if subscription.name == name:
             return subscription
@@ -22,13 +22,13 @@ def find(gateway: Gateway, name: str) -> Subscription:
 
 
 def update(gateway: Gateway, name: str, changed: Callable[[Subscription], Subscription]) -> None:
-    """Apply `changed` to a subscription, and publish the result."""
+    """Apply a function to the named subscription, and save the result in the catalog."""
     with gateway.write_lock:
         _publish(gateway, name, changed(find(gateway, name)))
 
 
 def put_table(gateway: Gateway, name: str, table: MirroredTable) -> None:
-    """Add or replace the record of a table, preserving any notices added meanwhile."""
+    """Save a mirrored table's record in its subscription in the catalog, keeping the stored notices."""
 
     def changed(subscription: Subscription) -> Subscription:
         known = subscription.table(table.key) if table.key in subscription.keys else table
@@ -38,7 +38,7 @@ def put_table(gateway: Gateway, name: str, table: MirroredTable) -> None:
 
 
 def add_notice(gateway: Gateway, name: str, source: SourceTable, text: str) -> None:
-    """Record that some values of a table were changed on arrival."""
+    """Save a notice in a mirrored table's catalog record that type conversion has altered some values."""
 
     def noted(table: MirroredTable) -> MirroredTable:
         is_meant = table.source.oid == source.oid or (table.source.schema, table.name) == (

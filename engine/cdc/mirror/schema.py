@@ -68,7 +68,11 @@ def _check_distinct(what: str, names: Sequence[str]) -> None:
 
 
 def target_of(catalog: Catalog, mirrored: MirroredTable) -> Table:
-    """Return the local table to write. It must have no order-dependent rules, as changes are merged and reordered."""
+    """Return the catalog entry of a mirror table, after checking that replication may write to it.
+
+    Raises errors.Error if it is missing or a materialized view, or has foreign keys or triggers, since changes are
+    merged and reordered.
+    """
     table = catalog.listed_table(*mirrored.key)
     if table is None:
         raise ProgrammingError(f'table "{mirrored.name}" does not exist', sqlstate="42P01")
@@ -108,7 +112,10 @@ def create_table(
 
 
 def conflict(before: SourceTable, now: SourceTable) -> str:
-    """Return why following a change would lose something locally, or an empty string if it would not."""
+    """Return why a PostgreSQL table's schema change cannot be mirrored in place, or "" if it can.
+
+    The reasons are a replaced table, a dropped, renamed or retyped column, and a new key or row filter.
+    """
     if now.oid != before.oid:
         return "it was dropped or renamed, and another table has its name"
     columns = {column.number: column for column in now.columns}
@@ -126,7 +133,10 @@ def conflict(before: SourceTable, now: SourceTable) -> str:
 def add_columns(
     session: LocalSession, connection: Connection, mirrored: MirroredTable, now: SourceTable
 ) -> bool:
-    """Apply a change without a `conflict` in place. Return False if the values of existing rows need a new copy."""
+    """Add a PostgreSQL table's new columns to its mirror, with their defaults for existing rows.
+
+    Return False if those rows need a new copy instead. The caller has checked that there is no `conflict`.
+    """
     before = mirrored.source
     if now.storage != before.storage:
         return False
@@ -148,7 +158,7 @@ def add_columns(
 
 
 def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTable) -> dict[str, str]:
-    """Return the types that `adopt` gives the published columns. A type that the user has chosen stays."""
+    """Return the DuckDB type that each published column should have in the mirror, keeping users' choices."""
     present = _types(session, mirrored)
     old_names = {new: old for old, new in _renames(mirrored, now, present).items()}
     ours = {(folded(one.name), local_type(one)) for one in mirrored.known_columns}
@@ -165,9 +175,9 @@ def wanted_types(session: LocalSession, mirrored: MirroredTable, now: SourceTabl
 
 
 def adopt(session: LocalSession, mirrored: MirroredTable, now: SourceTable, *, keeps_rows: bool) -> None:
-    """Give a local table the published columns, types and key, in a copy's transaction.
+    """Alter or recreate a mirror table to have the published columns, types and key, in a copy's transaction.
 
-    With `keeps_rows`, existing values must survive.
+    With `keeps_rows`, existing values must survive; NotSupportedError is raised if they cannot.
     """
     table, present = target_of(session.context.gateway.catalog, mirrored), _types(session, mirrored)
     renames, wanted = _renames(mirrored, now, present), wanted_types(session, mirrored, now)
@@ -219,7 +229,10 @@ def indexes(session: LocalSession, mirrored: MirroredTable) -> list[str]:
 
 
 def _renames(mirrored: MirroredTable, now: SourceTable, present: Collection[str]) -> dict[str, str]:
-    """Return the new names of local columns. One whose new name is still in use gets its values from the copy."""
+    """Map the old name of each mirror column that was renamed on the publisher to its new name.
+
+    A column whose new name is still in use here is left out, and gets its values from the copy.
+    """
     names = {one.number: one.name for one in now.columns if folded(one.name) not in present}
     old = {one.number: folded(one.name) for one in mirrored.known_columns if folded(one.name) in present}
     return {

@@ -197,7 +197,7 @@ class SubscriptionService:
             records.update(self._gateway, name, changed)
 
     def _drop(self, subscription: Subscription) -> Sequence[Notice]:
-        """Drop a subscription's slot, catalog record, staging tables and origin, and return the notices."""
+        """Drop a subscription's slot, catalog record, staging tables and stored position, and return notices."""
         name, slot, is_dropped = subscription.name, subscription.slot, False
         try:
             if slot:
@@ -223,7 +223,10 @@ class SubscriptionService:
     def _repositioned(
         self, session: LocalSession, connection: Connection, subscription: Subscription
     ) -> Subscription:
-        """Return the subscription, with a new slot and all tables stale if its slot cannot continue the mirror."""
+        """Recreate a subscription's replication slot if changes were lost, and return the updated subscription.
+
+        In that case, all its tables are marked for a new copy.
+        """
         name, slot, origin = subscription.name, subscription.slot, origins.read(session, subscription.name)
         with suppress(continuity.GapError):
             continuity.check_slot(subscription, source.slot_state(connection, slot), origin.lsn)
@@ -250,7 +253,10 @@ class SubscriptionService:
         copy_data: bool,
         resync: bool = False,
     ) -> Sequence[Notice]:
-        """Make the subscription's tables those of its publications, and clear its error."""
+        """Save the currently published tables in a subscription, create missing ones, and clear its error.
+
+        With `copy_data`, added tables must be empty. The result has a warning if no table is published.
+        """
         planned = _planned(session, connection, subscription, copy_data=copy_data, resync=resync)
         added = [table for table in planned.tables if table.key not in subscription.keys]
         created: list[MirroredTable] = []
@@ -325,7 +331,10 @@ def _without_errors(subscription: Subscription) -> Subscription:
 
 
 def _slot_name(new: NewSubscription) -> str:
-    """Return the slot name. The default is unique even if another database has a subscription of the same name."""
+    """Return a new subscription's slot name: the given one, or a generated unique one. Raises ProgrammingError.
+
+    If the slot is not to be created, the default is the subscription's name.
+    """
     if not new.slot_name and new.create_slot:
         return f"duckraft_{re.sub('[^a-z0-9]', '_', new.name)[:40]}_{uuid.uuid4().hex[:8]}"
     if _SLOT_NAME.fullmatch(slot := new.slot_name or new.name) is None:

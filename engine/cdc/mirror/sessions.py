@@ -40,7 +40,10 @@ OpenSession = Callable[[Client], LocalSession]
 
 @contextmanager
 def subscriber_session(open_session: OpenSession, name: str, user: str = "") -> Iterator[LocalSession]:
-    """Open a session for a subscription. Cancels of the calling statement reach it, and `user` owns new tables."""
+    """Yield a session that may write to mirrored tables, and close it afterwards.
+
+    Cancels of the calling statement reach it, and `user` owns new tables.
+    """
     with closing(open_session(Client(user, application=f"subscription {name}"))) as session:
         session.is_counted, session.context.connections.is_subscriber = False, True
         with interruption.wake_on_cancel(session.cancel):

@@ -70,7 +70,7 @@ def check_can_publish(connection: Connection, *, has_failover: bool) -> None:
 
 
 def slot_state(connection: Connection, slot: str) -> SlotState:
-    """Query the current state of the source and a slot."""
+    """Query PostgreSQL for its clock and WAL position, and a replication slot's confirmed LSN and status."""
     (
         (
             time_us,
@@ -99,7 +99,7 @@ def slot_state(connection: Connection, slot: str) -> SlotState:
 
 
 def create_slot(connection: Connection, slot: str, *, has_failover: bool) -> None:
-    """Create a slot, which waits for the transactions that are open on the source."""
+    """Create a logical replication slot on PostgreSQL, which waits for the transactions that are open there."""
     options = ", failover => true" if has_failover else ""
     connection.query(f"SELECT pg_create_logical_replication_slot({quote_string(slot)}, 'pgoutput'{options})")
 
@@ -150,7 +150,10 @@ def estimated_rows(connection: Connection, tables: Sequence[SourceTable]) -> int
 
 
 def lock(connection: Connection, table: SourceTable) -> list[int]:
-    """Keep a table from being rewritten, which would hide its rows from the snapshot. Return its partitions' blocks."""
+    """Share-lock a PostgreSQL table, and return the size of each of its partitions in heap blocks.
+
+    The lock prevents a rewrite, which would hide its rows from the snapshot.
+    """
     rows = connection.query(
         f"SET LOCAL lock_timeout = '2s'; SELECT FROM {_relation(table)} LIMIT 0;"
         f"SELECT pg_relation_size(oid) / current_setting('block_size')::int FROM unnest(ARRAY{table.leaves}::oid[]) oid"
@@ -161,7 +164,7 @@ def lock(connection: Connection, table: SourceTable) -> list[int]:
 def block_ranges(
     connection: Connection, sizes: Sequence[int], start: int, step_blocks: int
 ) -> Iterator[range]:
-    """Divide the blocks of partitions of these sizes into ranges, each with about `step_blocks` in all of them."""
+    """Yield ranges of heap block numbers for a stepwise copy, each about `step_blocks` over all partitions."""
     while remaining := sum(size > start for size in sizes):
         # Before version 14, each range would scan the whole table.
         width = (
@@ -182,7 +185,10 @@ def copy_rows(connection: Connection, table: SourceTable, blocks: range | None) 
 
 
 def stream(connection: Connection, slot: str, publications: Sequence[str], lsn: int) -> Iterator[list[bytes]]:
-    """Yield the messages of the transactions that commit at or after an LSN."""
+    """Start logical replication from a slot at an LSN, and yield lists of raw messages, empty when idle.
+
+    Raises SourceError if the publisher ends the stream.
+    """
     names = quote_string(",".join(map(quote_identifier, publications)))
     released_state(connection, slot)
     for messages in connection.copy_out(

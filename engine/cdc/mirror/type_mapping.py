@@ -52,7 +52,7 @@ _SCALE = re.compile(r"DECIMAL\((\d+),(\d+)\)|U?(?:TINY|SMALL|BIG|HUGE)INT|U?INTE
 
 
 def local_type(column: SourceColumn) -> str:
-    """Return the local type for a published column, as DESCRIBE spells it."""
+    """Return the DuckDB type that mirrors a PostgreSQL column, as DESCRIBE spells it."""
     element = _decimal(column.modifier) if column.base == "numeric" else _TYPES.get(column.base, "VARCHAR")
     return f"{element}[]" if column.is_array else element
 
@@ -67,7 +67,7 @@ def converted(text: str, column: SourceColumn, target: str) -> str:
 
 
 def losses(texts: pa.Array | pa.ChunkedArray, column: SourceColumn, target: str) -> Iterator[str]:
-    """Describe each way in which `converted` changes some of these values."""
+    """Yield a message for each way in which these PostgreSQL values lose data in a DuckDB type, as by rounding."""
     kinds = {}
     if column.is_array and target.endswith("[]"):
         kinds[r"^(\{\{|\[)"] = "arrays with several dimensions or other bounds are flattened"

@@ -67,9 +67,9 @@ def align(
 def compare(
     session: LocalSession, snapshot: Connection, lsn: int, subscription: Subscription
 ) -> Sequence[VerifiedTable]:
-    """Return whether each table's count and checksum match the publisher's, in the snapshots of `align`.
+    """Compare each mirror table's row count and checksum with PostgreSQL's, and return a verdict per table.
 
-    Raises errors.Error.
+    This uses the snapshots that `align` has begun, and ends the local one. Raises errors.Error.
     """
     appliers = {
         one.key: Applier(session, subscription.name, one) for one in subscription.tables if not one.stale

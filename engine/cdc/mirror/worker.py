@@ -90,7 +90,7 @@ class Worker:
                 self._sessions.discard(session)
 
     def _run(self) -> None:
-        """Retry the stream with backoff until the worker stops.
+        """Keep replicating from PostgreSQL in the worker's thread, retrying with backoff, until the worker stops.
 
         One table's error marks it as stale, unless `stops_on_change`. Other permanent errors stop the subscription.
         """
@@ -111,7 +111,7 @@ class Worker:
             join_canceling(self._copier, self._cancel)
 
     def _outcome(self, attempt: Callable[[], None]) -> Error | None:
-        """Run an attempt, and return the error that has to be reported, if any."""
+        """Call a function, and log and return its error. Success, a restart request or a stop gives None."""
         try:
             with suppress(RestartError):
                 attempt()
@@ -129,9 +129,10 @@ class Worker:
         return None
 
     def _attempt(self) -> None:
-        """Connect, check the slot, follow schema changes, start due copies, and then apply the stream.
+        """Connect to PostgreSQL, check the slot, follow schema changes, start table copies, and apply the stream.
 
-        This returns when a copy is ready to join. An inactive subscription's slot is only sampled.
+        This returns when a newly copied table needs the stream restarted. An inactive subscription's slot is only
+        sampled.
         """
         subscription, progress = self._subscription, self.progress
         connect = partial(Connection, subscription.conninfo, self._check)
@@ -170,7 +171,7 @@ class Worker:
                     stream.run(connection, self._tend_copies)
 
     def _tend_copies(self) -> bool:
-        """Start a copy if one is due, and return whether an earlier one is running.
+        """Start a thread that copies the stale tables that are due, and return whether one was already running.
 
         A new copy's snapshot is later than everything committed so far, which can therefore still be confirmed.
         """

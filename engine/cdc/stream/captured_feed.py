@@ -111,7 +111,8 @@ class CapturedFeed:
     def decode(self, limit: int | None) -> Decoded | None:
         """Return the next batch of commits or the next catalog change up to `limit`, or None for now.
 
-        This invalidates the previous batch's queries. Raises UncapturedError if the log lacks a local table's rows.
+        This invalidates the previous batch's queries. Raises UncapturedError if the WAL lacks the changed rows of a
+        non-distributed table.
         """
         for caught in self._caught.values():
             caught.clear()
@@ -133,7 +134,10 @@ class CapturedFeed:
     # Rows
 
     def _commits(self, limit: int | None) -> Decoded | None:
-        """Decode the next commits, up to a catalog change. Return None if there are none."""
+        """Return the next batch of commits, with a query for each table's net row changes, or None if none is ready.
+
+        A batch ends before a catalog change.
+        """
         changes: list[Change] = []
         values: dict[Key, list[Row]] = {key: [] for key in self._caught}
         wanted, size_bytes = set[str]().union(*self._owners.values()), 0
@@ -153,7 +157,10 @@ class CapturedFeed:
         return Decoded(changes, [net_changes.changes(one.table, one.name) for one in self._caught.values()])
 
     def _catch(self, number: int, entry: Entry, values: dict[Key, list[Row]]) -> int:
-        """Buffer a commit's rows under its number in the batch. Return the bytes of those not added to `values`."""
+        """Buffer a commit's old and new rows of the subscribed tables, and return the size of its Arrow data.
+
+        Arrow rows go straight to the tables' buffers and the others to `values`, tagged with the commit's `number`.
+        """
         size_bytes = 0
         for operation in entry.captured():
             if entry.log in self._owners.get(key := table_of(operation), ()):
@@ -181,7 +188,7 @@ class CapturedFeed:
         self._follow()
 
     def _follow(self) -> None:
-        """Read the logs of the groups that now have tables, and record which have each table's changes."""
+        """Update from the catalog which replication groups' logs are read, and which have each table's changes."""
         grouped = self.catalog.grouped if self._is_time else {}
         self._logs.follow({group.lower() for one in grouped.values() for group in one.groups})
         for key in self._subscriber.keys:
@@ -192,7 +199,11 @@ class CapturedFeed:
             )
 
     def _check(self, key: int) -> Decoded | None:
-        """Return the final batch if the logs lack changes after the entry with this key, or else None."""
+        """Return None if the WAL still has all changes of the subscribed tables, and otherwise end the feed.
+
+        With distributed tables, DDL gives a final batch that names the altered table, and missing capture raises
+        OperationalError. Without them, both raise UncapturedError.
+        """
         self._is_checked = True
         if self._is_whole():
             return None
@@ -205,7 +216,7 @@ class CapturedFeed:
         return Decoded([CatalogChange(self.position, self.position, 0, b"")], (), table)
 
     def _is_whole(self) -> bool:
-        """Return whether the logs have all changes here: every table is captured, and none is redefined."""
+        """Return whether every subscribed table has its row changes logged, and is unaltered, at this position."""
         return self._redefined() is None and not self._uncaptured()
 
     def _redefined(self) -> Table | None:
@@ -234,7 +245,10 @@ class CapturedFeed:
         ]
 
     def _skip(self, *, is_starting: bool) -> None:
-        """Skip changes until DDL on the tables has ended and, if `is_starting`, until they are captured."""
+        """Discard log entries until DDL and resharding switches on the subscribed tables have ended.
+
+        With `is_starting`, also go on until their row changes are being logged.
+        """
 
         def is_unsettled(key: Key) -> bool:
             one = self.catalog.grouped.get(key)
@@ -253,7 +267,7 @@ class CapturedFeed:
         self._logs.trust()
 
     def _all_capture(self) -> bool:
-        """Return whether all existing subscribed tables are captured, and every group has that setting."""
+        """Return whether row changes are logged for all existing subscribed tables, in every replication group."""
         setting = self.catalog.archive.capture
         logs = self._logs.logs.values()
         lacks = any(self.catalog.listed_table(*key) for key in self._uncaptured())

@@ -42,7 +42,7 @@ class _CopySlots:
 
     @contextmanager
     def taken(self) -> Iterator[None]:
-        """Hold a slot for a copy. Raises OperationalError if none is free."""
+        """Reserve one of the `MAX_COPIES` private database copies for the block. Raises OperationalError if none."""
         if not self._free.acquire(blocking=False):
             raise OperationalError(
                 f"too many subscriptions need a copy of the database: the limit is {MAX_COPIES}",
@@ -99,7 +99,7 @@ class Copy:
         return [rows_of(table) for table in self.tables]
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """Replay the next changes up to `limit` and return their batch, or None if there are none yet."""
+        """Replay the next WAL up to `limit` on the private database copy, and return its row changes or None."""
         return self.decoder.decode(limit)
 
     def close(self) -> None:
@@ -163,7 +163,7 @@ class Copy:
 
 
 def wait(gateway: Gateway, timeline: Timeline) -> None:
-    """Sleep until the next poll of the archive. Raises errors.Error."""
+    """Sleep for one archive poll interval. Raises errors.Error on a cancel, or if the timeline has changed."""
     time.sleep(POLL_S)
     interruption.check()
     check_timeline(gateway, timeline)
@@ -189,7 +189,7 @@ def missing(key: Key, position: str) -> ProgrammingError:
 
 
 def became_distributed(key: Key) -> OperationalError:
-    """Return the error for using a single log's position with a table that has become distributed."""
+    """Return the error (55000) for resuming SUBSCRIBE at a position from before its table became distributed."""
     return OperationalError(
         f"table {shown_name(*key)} has become distributed, so its earlier positions no longer apply",
         sqlstate="55000",

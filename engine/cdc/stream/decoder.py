@@ -103,21 +103,24 @@ class Decoder:
 
     @property
     def tables(self) -> list[Table | None]:
-        """Return the tables as they were defined when they were last not held."""
+        """Return each subscribed table's last definition outside unfinished DDL, or None if it did not exist."""
         return [watch.table for watch in self._watches]
 
     @property
     def knows_rows(self) -> bool:
-        """Return whether all changes after the current position can be reported."""
+        """Return whether later changes can be reported: no table is in mid-DDL without its earlier rows saved."""
         return all(watch.hold is not _Hold.UNKNOWN for watch in self._watches)
 
     @property
     def is_settled(self) -> bool:
-        """Return whether no table's capture is suspended."""
+        """Return whether no subscribed table is in the middle of DDL or a resharding switch."""
         return all(watch.hold is _Hold.NONE for watch in self._watches)
 
     def begin(self, base: BaseBackup, *, copies: bool) -> None:
-        """Replay to the end of the base backup. Set `copies` if reporting may have to start while a table is held."""
+        """Replay the WAL to the end of the base backup, and note each subscribed table's definition there.
+
+        With `copies`, a table's rows are saved before later DDL on it, so that reporting can start during that DDL.
+        """
         self._replayed.apply(iter(lambda: self._next(base.end), None))
         self.applied, self._time_us, self._copies = base.end, base.end_us, copies
         for watch in self._watches:
@@ -132,7 +135,10 @@ class Decoder:
             self._pass(changes)
 
     def settle(self) -> bool:
-        """Replay until no table is held. Return False if the archive ends first."""
+        """Replay the WAL, reporting nothing, until no subscribed table is in mid-DDL or a resharding switch.
+
+        Return False if the archive ends first.
+        """
         while not self.is_settled:
             change = self._next(None)
             if change is None:
@@ -141,7 +147,10 @@ class Decoder:
         return True
 
     def follow(self, tables: Sequence[Table]) -> None:
-        """Start reporting changes. `tables` is the value of the property `tables`, and all of them must exist."""
+        """Create a change buffer for each subscribed table, so that `decode` reports its row changes from now on.
+
+        `tables` is the value of the property `tables`, and all of them must exist.
+        """
         self._copies = True
         for number, (watch, table) in enumerate(zip(self._watches, tables, strict=True)):
             # During a switch, the table may be gone from its former shards.
@@ -153,9 +162,9 @@ class Decoder:
             watch.caught = ChangeBuffer(self.connection, number, table, rows)
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """Replay the next changes up to `limit` and return their batch, or None if there are none yet.
+        """Replay the next batch of WAL up to `limit`, and return it with a query for each table's net row changes.
 
-        This invalidates the previous batch's queries.
+        None means that there is nothing new yet. This invalidates the previous batch's queries.
         """
         catches = [watch.caught for watch in self._watches if watch.caught is not None]
         for caught in catches:
@@ -193,7 +202,7 @@ class Decoder:
         return change
 
     def _batch(self, limit: int | None) -> list[Change]:
-        """Read the next batch of changes, of which only the last can suspend or resume capture."""
+        """Read a bounded batch of archived changes, ending at a catalog change or a commit that may decide DDL."""
         changes: list[Change] = []
         size_bytes = 0
         is_held = not self.is_settled
@@ -211,7 +220,10 @@ class Decoder:
         self._conclude(changes)
 
     def _conclude(self, changes: Sequence[Change]) -> Table | None:
-        """After a batch's commits, apply its catalog and suspend or resume capture. Return any redefined table."""
+        """Apply the catalog change that ends a batch, if any, and pause or resume row tracking around DDL.
+
+        Return a subscribed table that was altered or dropped, or None.
+        """
         last = changes[-1]
         if isinstance(last, CatalogChange):
             coming = decode_catalog(last.data)
@@ -225,7 +237,10 @@ class Decoder:
         return next(filter(None, redefined), None)
 
     def _hold(self, watch: _Watch, coming: Catalog) -> None:
-        """Suspend a table's capture if the next catalog requires it."""
+        """Pause tracking a table's row changes if the next catalog begins DDL or a resharding switch on it.
+
+        Before DDL, its rows are saved in a temporary table if they will be needed for a later comparison.
+        """
         if watch.hold is not _Hold.NONE:
             return
         before, after = watch.table, coming.table(*watch.key)
@@ -238,7 +253,10 @@ class Decoder:
             watch.hold = _Hold.PLAIN
 
     def _release(self, watch: _Watch, number: int) -> Table | None:
-        """Resume a table's capture at change `number`, if possible. Return the table if it was redefined."""
+        """Resume tracking a table's row changes if its DDL has ended, and buffer the difference as change `number`.
+
+        Return its old definition if it was altered or dropped, and otherwise None.
+        """
         catalog, before, caught = self.catalog, watch.table, watch.caught
         is_switching = watch.key in catalog.resharding.closed and watch.key not in catalog.grouped
         if watch.hold is not _Hold.NONE and (is_switching or self._is_changing(catalog, watch.key)):
@@ -257,7 +275,7 @@ class Decoder:
         return None
 
     def _table(self, key: Key) -> Table | None:
-        """Return the copy's local table of this key with only its stored columns, or None if it is missing."""
+        """Return a table's definition in the replayed copy without generated columns. None: missing or distributed."""
         table = self.catalog.table(*key)
         return None if table is None else stored(self._replayed.gateway, table)
 

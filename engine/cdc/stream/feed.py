@@ -70,17 +70,20 @@ class Feed(Protocol):
         """Return a time before which all acknowledged commits were delivered."""
 
     def snapshot(self) -> list[str]:
-        """Return a query for each table's rows. This must be called before `decode`."""
+        """Return SQL for each subscribed table's rows at the feed's start. This must be called before `decode`."""
 
     def decode(self, limit: int | None) -> Decoded | None:
-        """Return the next changes up to `limit`, or None for now. This invalidates the previous batch's queries."""
+        """Return the next commits up to the position `limit`, with queries for their row changes, or None for now.
+
+        This invalidates the previous batch's queries.
+        """
 
     def close(self) -> None:
         """Release the feed's resources. This is idempotent."""
 
 
 def definition_of(table: Table) -> object:
-    """Return the parts of a table's definition that subscribers rely on."""
+    """Return a table's columns and primary key, which are compared to detect DDL that affects subscribers."""
     return table.columns, table.primary_key
 
 

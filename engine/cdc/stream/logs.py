@@ -88,14 +88,14 @@ class Log:
 
     @property
     def catalog(self) -> Catalog | None:
-        """Return the catalog as of the entries taken, or None if the log does not go back that far."""
+        """Return the catalog as of the last consumed log entry, or None if the log does not go back that far."""
         if isinstance(self._catalog, bytes):
             self._catalog = decode_catalog(self._catalog)
         return self._catalog
 
     @property
     def horizon(self) -> int:
-        """Return a lower bound on the keys of the entries not yet taken."""
+        """Return the earliest commit time or log position that the next unconsumed entry can have."""
         return self.entries[0].key if self.entries else self._reached + 1
 
     @property
@@ -104,7 +104,10 @@ class Log:
         return self._changes.until_us if self._is_time else self._changes.position
 
     def read(self, limit: int | None = None) -> bool:
-        """Read one more entry, and return whether the archive had one. No entry after the key `limit` is needed."""
+        """Queue the next commit or catalog change from the archived WAL, and return whether there was one.
+
+        Reading may stop at the time or position `limit`.
+        """
         for change in self._changes.read(until=lambda: limit is not None and self._reached >= limit):
             entry = Entry(self.name, change, change.time_us if self._is_time else change.position)
             if entry.key <= self._after:
@@ -161,7 +164,10 @@ class MergedLogs:
         """These groups may have decided transactions before they began capturing their decisions."""
 
     def follow(self, groups: Collection[str]) -> None:
-        """Read these groups from the current position on. A group without tables takes part in no transaction."""
+        """Merge exactly these replication groups' archived logs from now on, waiting for any that is not there yet.
+
+        A group without tables takes part in no transaction, so its log is not needed.
+        """
         self.logs = {name: log for name, log in self.logs.items() if name == HOME or name in groups}
         for name in set(groups) - self.logs.keys():
             while (log := self._open(name)) is None:
@@ -172,13 +178,19 @@ class MergedLogs:
                 self._late.add(name)
 
     def trust(self) -> None:
-        """Disregard gaps in the groups' capture before the current position, since nothing earlier is wanted."""
+        """Stop treating the replication groups that now log row changes as possibly lacking commit decisions.
+
+        This is safe when nothing before the current position is wanted.
+        """
         self._late = {
             name for name, log in self.logs.items() if not (log.catalog and log.catalog.archive.capture)
         }
 
     def peek(self, limit: int | None) -> list[Entry]:
-        """Return the entries with the next key up to `limit`, or none while a log might still have an earlier one."""
+        """Return the earliest unconsumed entries of all logs, which share one time or position, without taking them.
+
+        The list is empty if they are past `limit`, or while a log might still receive an earlier one.
+        """
         while True:
             log = min(self.logs.values(), key=lambda one: (one.horizon, bool(one.entries)))
             key = log.horizon
@@ -191,7 +203,10 @@ class MergedLogs:
                 return []
 
     def take_commits(self, firsts: Collection[Entry], wanted: Collection[str]) -> list[Entry] | None:
-        """Take commits returned by `peek`. Return their parts in the wanted logs, or None if one is still missing."""
+        """Consume the commits that `peek` returned, and return their transactions' entries in the `wanted` logs.
+
+        Return None, consuming nothing, if a participant of a distributed transaction has not archived its commit yet.
+        """
         names = [(entry.decides, group.lower()) for entry in firsts for group in prepared_in(entry.decides)]
         needed = [(name, self.logs[group]) for name, group in names if group in wanted]
         for name, log in needed:
@@ -213,7 +228,7 @@ class MergedLogs:
         return [one for one in parts if one.log in wanted]
 
     def check_exists(self, name: str) -> None:
-        """Raise OperationalError if a group's log will receive no more entries."""
+        """Raise OperationalError if a replication group was dropped, or its archive has begun a new timeline."""
         timeline, log = self.logs[HOME].timeline, self.logs.get(name)
         if all(group.name.lower() != name for group in outlines_from(timeline, None)[0].groups):
             raise _lacks(name, "was dropped before it had archived all its commits")
@@ -245,18 +260,18 @@ def base_before(timeline: Timeline, key: int, *, is_time: bool) -> BaseBackup | 
 
 
 def table_of(captured: Operation) -> tuple[str, str]:
-    """Return the key of the table whose rows a CAPTURED directive holds."""
+    """Return the (schema, name) of the table whose changed rows a change capture record in the WAL has."""
     schema, name, *_ = captured.parameters or ()
     return schema, name
 
 
 def values_of(captured: Operation) -> list[Row]:
-    """Return the rows of a CAPTURED directive that carries them as a parameter."""
+    """Return the changed rows that a change capture record in the WAL carries as plain values, not as Arrow."""
     return cast("list[Row]", [*(captured.parameters or ())][2])
 
 
 def _rows(captured: Operation) -> Iterator[Row]:
-    """Return the rows of a CAPTURED directive as tuples, whether it carries them as values or as Arrow."""
+    """Iterate over the changed rows of a change capture record as tuples, whether stored as values or Arrow."""
     if captured.rows is None:
         return iter(values_of(captured))
     return (tuple(row.values()) for batch in unpacked(captured.rows.data) for row in batch.to_pylist())

@@ -17,7 +17,7 @@ from ...types import quote_string
 
 
 def values_of(table: Table) -> list[str]:
-    """Return the names of a table's columns in its row buffer."""
+    """Return the positional names `v0`, `v1`, … that a table's columns have in its change buffer."""
     return [f"v{at}" for at in range(len(table.columns))]
 
 

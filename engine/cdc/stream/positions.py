@@ -14,7 +14,7 @@ _START_OVER_HINT = "Start over with SUBSCRIBE TO … WITH SNAPSHOT."
 
 
 def position_text(timeline: str, position: int, *, is_time: bool = False) -> str:
-    """Format a position for subscribers."""
+    """Format a SUBSCRIBE position as `timeline/number`, with `t` before the number if it is a commit time."""
     return f"{timeline}/{'t' * is_time}{position:016}"
 
 
@@ -24,7 +24,10 @@ def is_time(text: str) -> bool:
 
 
 def parse_position(text: str, timeline: str) -> int:
-    """Parse a position, which must belong to this timeline. Raises ProgrammingError."""
+    """Return the log position or commit time in a SUBSCRIBE position's text.
+
+    Raises ProgrammingError if it is malformed or belongs to another timeline.
+    """
     found = _POSITION.fullmatch(text)
     if found is None:
         raise ProgrammingError(

@@ -28,7 +28,10 @@ class Subscriber:
     keys: Sequence[Key]
 
     def check(self, then: Catalog | None = None) -> None:
-        """Check the current grants. For dropped tables, use `then`, the catalog at the read position."""
+        """Raise errors.Error unless the client may now SELECT all rows of every subscribed table.
+
+        Dropped tables are checked in `then`, the catalog at the read position.
+        """
         if (role := self._role()) is None:
             return
         for key in self.keys:
@@ -40,7 +43,10 @@ class Subscriber:
             _check_sees_all_rows(self.gateway.access.rules, role, key)
 
     def check_past(self, then: Catalog) -> None:
-        """Check the grants of a past catalog, preferring its state before any uncommitted DDL."""
+        """Raise errors.Error unless a past catalog let the client SELECT all rows of every subscribed table.
+
+        Its state before any uncommitted DDL is preferred.
+        """
         if (role := self._role()) is None:
             return
         settled = then if then.uncommitted is None else then.uncommitted.levels[0].before

@@ -52,7 +52,7 @@ class Replay:
                     self._catch(here[key], shard, some)
 
     def execute(self, sql: str) -> None:
-        """Run a statement."""
+        """Run an SQL statement on the private database copy, discarding its result."""
         duck.execute(self.connection, sql)
 
     def _defined(self, caught: ChangeBuffer) -> Table:

@@ -33,18 +33,18 @@ class ChangeBuffer:
         )
 
     def add(self, query: str) -> None:
-        """Add the rows of a query, which begin with their change and their weight."""
+        """Insert a query's rows into the buffer. Each has a commit number, a signed row count and the values."""
         duck.execute(self._connection, f"INSERT INTO {self.name} {query}")
         self.is_empty = False
 
     def add_values(self, rows: Sequence[Row]) -> None:
-        """Add in-memory rows, which begin with their change and their weight."""
+        """Insert tuples into the buffer. Each has a commit number, a signed row count and the values."""
         if rows:
             duck.execute(self._connection, *batch_insert(self.name, self._fields, rows))
             self.is_empty = False
 
     def add_chunk(self, change: int, rows: Rows) -> None:
-        """Add rows that begin with their weight."""
+        """Insert Arrow rows into the buffer under one commit number. Each has a signed row count and the values."""
         with bound(self._connection, rows):
             self.add(f"SELECT {change}, * FROM {ROWS_NAME}")
 

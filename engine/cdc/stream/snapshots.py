@@ -29,7 +29,10 @@ def read_snapshot(
     tables: Sequence[ChangeBuffer],
     owners: Mapping[Key, Collection[str]],
 ) -> None:
-    """Fill the buffers with their tables' rows. `owners` lists the groups that together hold each row once."""
+    """Restore the cluster to a time in a scratch folder, and copy the tables' rows into their change buffers.
+
+    `owners` lists, for each table, the replication groups that together have each row once.
+    """
     target = Target(time_us)
     archive = ClusterArchive(timeline, gateway.catalog.archive.key_file or None)
     with scratch_place(gateway) as place:

@@ -37,7 +37,10 @@ from .subscription import Subscription
 
 
 def subscribe(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a SUBSCRIBE statement. Raises errors.Error."""
+    """Run SUBSCRIBE, and return a result that streams the tables' row changes from the archived WAL.
+
+    SUBSCRIBE POSITION returns the archive's current position instead. Raises errors.Error.
+    """
     gateway = context.gateway
     if context.client.protocol not in (EMBEDDED, "lines") and not context.client.node:
         raise NotSupportedError(
@@ -73,7 +76,10 @@ def subscribe(context: Context, statement: Statement, parameters: Parameters) ->
 def _bounds(
     context: Context, asked: Subscribe, keys: Sequence[Key], timeline: Timeline
 ) -> tuple[StartPoint, int | None]:
-    """Return a subscription's start, and its end position or None if it is unbounded."""
+    """Return where a SUBSCRIBE starts in the archive, and its end position or None if it is unbounded.
+
+    This also asks the primary to log the tables' row changes.
+    """
     gateway = context.gateway
     given = None if asked.position is None else parse_position(asked.position, timeline.name)
     is_distributed = any(key in gateway.catalog.grouped for key in keys)
@@ -91,7 +97,10 @@ def _bounds(
 
 
 def _position_request(gateway: Gateway, keys: Sequence[Key]) -> str:
-    """Return the statement that makes the primary capture the existing tables among `keys` and report its position."""
+    """Return the SUBSCRIBE POSITION OF statement for those of these tables that exist.
+
+    It makes the primary log their row changes, and report its position.
+    """
     names = (".".join(map(quote_identifier, key)) for key in keys if gateway.catalog.listed_table(*key))
     return f"{ASK_POSITION} OF {', '.join(names)}"
 
@@ -122,7 +131,10 @@ def _positions_of(context: Context, names: Sequence[tuple[str, ...]]) -> Result:
 
 
 def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
-    """Enable capture for tables. Local tables go without it if long transactions or older nodes prevent that."""
+    """Add tables to those whose old and new rows are written to the WAL, except on a standby.
+
+    Unless `is_needed`, as for distributed tables, this gives up if long transactions or older nodes are in the way.
+    """
 
     def with_them(setting: str) -> str:
         kept = (key for key in streamed_keys(setting) if gateway.catalog.listed_table(*key))
@@ -141,7 +153,10 @@ def _capture(gateway: Gateway, keys: Sequence[Key], *, is_needed: bool) -> None:
 
 
 def _key(context: Context, name: tuple[str, ...], *, is_past: bool) -> Key:
-    """Resolve a table name to its key. With `is_past`, a superuser may name a dropped table."""
+    """Resolve a table name in SUBSCRIBE to its lowercase (schema, name). Raises ProgrammingError (42P01).
+
+    With `is_past`, a superuser may name a dropped table.
+    """
     gateway = context.gateway
     insert = f"INSERT INTO {'.'.join(map(quote_identifier, name))} DEFAULT VALUES"
     meant = name_of_target(context.translate_nested(insert)) or name
