@@ -84,7 +84,7 @@ class Descriptions(BoundedCache[Hashable, Described]):
         super().__init__(size)
 
     def keep(self, key: Hashable, described: Described) -> None:
-        """Store a description, unless its text is long or it depends on the session's prepared statements."""
+        """Cache a statement's parameter types and columns, unless it is long or is PREPARE, EXECUTE or DEALLOCATE."""
         if len(described.sql) <= _LONGEST_TEXT and described.kind is not StatementKind.PREPARED:
             self[key] = described
 
@@ -151,7 +151,10 @@ def infer_parameter_types(context: Context, sql: str) -> dict[int, str]:
 
 
 def binder_errors(context: Context, sql: str) -> Iterator[str]:
-    """Yield DuckDB's binder errors for a query or DML, first for the DML in its WITH clause. Raises errors.Error."""
+    """Yield DuckDB's binder error message, or "" if none, for each DML in a WITH clause and then the statement.
+
+    Raises errors.Error.
+    """
     for one in find_writable_ctes(sql):
         if one.is_at_top:
             yield from binder_errors(context, prepend_ctes(one.before, sql[one.start : one.end]))

@@ -270,7 +270,7 @@ def explain_result(lines: list[str], values: Values, parts: ExplainParts) -> Res
 
 
 def keyed_plan(key: str, plan: str) -> Result:
-    """Return a plan in a DuckDB-specific format, with DuckDB's result columns."""
+    """Return a one-row EXPLAIN result with DuckDB's columns, `explain_key` and `explain_value`."""
     return Result(
         [Column("explain_key", _TEXT), Column("explain_value", _TEXT)], "EXPLAIN", rows=[(key, plan)]
     )

@@ -70,7 +70,10 @@ class Jobs:
         close_at_exit(self)
 
     def wake(self) -> None:
-        """Reread the table options and start the thread if needed, if this is the primary. Raises errors.Error."""
+        """Have the background jobs rescheduled, and start their thread if this is the primary and has any.
+
+        Raises errors.Error.
+        """
         with self._lock:
             self._changed.set()
             if self._thread is None and self._is_wanted():
@@ -174,7 +177,10 @@ class Jobs:
         return max(wait_s, _REST * took_s)
 
     def _change(self, key: _Key, options: TableOptions, batch_rows: int) -> int | None:
-        """Run a TTL or a refresh, and return its row count, or None if the table or its options have changed."""
+        """Delete a batch of expired rows or refresh a materialized view, as its owner, and return the row count.
+
+        Return None, without committing, if the table is gone or its options have changed.
+        """
         gateway = self._gateway
         table = gateway.catalog.listed_table(*key)
         if table is None or gateway.open_session is None:
@@ -200,7 +206,10 @@ class Jobs:
         return rows
 
     def _record(self, key: _Key, before: TableOptions, after: TableOptions) -> None:
-        """Save a TTL's new time zone, unless DDL is in progress. No plan depends on it."""
+        """Save a table's TTL options with a newly seen server time zone, unless DDL is in progress or changed them.
+
+        No plan depends on the zone.
+        """
         gateway = self._gateway
         with gateway.write_lock:
             catalog = gateway.catalog
@@ -208,9 +217,9 @@ class Jobs:
                 gateway.catalogs.publish(replace(catalog, options={**catalog.options, key: after}))
 
     def _maintain(self, key: _Key, options: TableOptions) -> int | None:
-        """Compact an incremental view and return the number of removed deltas.
+        """Build or compact an incremental view, and return the number of delta rows removed, or None if postponed.
 
-        Return None if postponed or cleaning up.
+        The cleanup job instead drops the obsolete tables of such views, and returns None.
         """
         # Imported lazily: few databases have such views.
         from .incremental_views import maintenance

@@ -49,7 +49,10 @@ def has_locking_subquery(statement: Statement) -> bool:
 
 
 def run_locking_subquery(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run the first locking subquery, and then the statement with its rows. Raises errors.Error."""
+    """Run a statement's first FOR UPDATE or FOR SHARE subquery, then the statement with those rows inlined.
+
+    Both run in one transaction. Raises errors.Error.
+    """
     reader = statement.numbered.reader
     check_parameters(reader.text, parameters)
     opening, closing = locking_subquery(reader) or (0, 0)
@@ -185,7 +188,7 @@ def _as_condition(reader: Reader, opening: int, closing: int, rows: _Rows, colum
 
 
 def _join_condition(reader: Reader, at: int, rows: _Rows) -> Iterator[_Edit]:
-    """Yield an extra IN condition for the column that is equated with `locked.key` at index `at`."""
+    """Yield a text edit that adds `AND column IN (locked values)` to an equality join with a locking subquery."""
     if reader.symbol(at - 1) == "=":
         first, last = _column_start(reader, at - 1), at + 3
         other = reader.piece(first, at - 1)

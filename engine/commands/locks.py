@@ -65,7 +65,10 @@ def lock(context: Context, statement: Statement, parameters: Parameters) -> Resu
 
 
 def with_token(context: Context, sql: str) -> str:
-    """Add the session's remembered token to a LOCK or UNLOCK that is forwarded to another node."""
+    """Return LOCK or UNLOCK RESOURCE with the session's token for that TTL lock added, for forwarding.
+
+    Other SQL is returned unchanged.
+    """
     statement = parse_lock(sql)
     if isinstance(statement, LockTable) or statement.token is not None:
         return sql
@@ -180,7 +183,10 @@ def _lock_table(context: Context, statement: LockTable, uses: FindUses) -> None:
 
 
 def _key(context: Context, call: AdvisoryCall, parameters: Parameters) -> tuple[int | None, ...]:
-    """Evaluate a call's arguments: one BIGINT or two INTEGERs. The two forms never identify the same lock."""
+    """Evaluate an advisory lock function's arguments, and return its key: one BIGINT or two INTEGERs.
+
+    The two forms never identify the same lock.
+    """
     kind = "BIGINT" if len(call.arguments) == 1 else "INTEGER"
     pieces: list[tuple[str, int | None]] = [("SELECT ", None)]
     for argument in call.arguments:

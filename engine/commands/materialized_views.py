@@ -56,7 +56,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
 
 def _pass_on(context: Context, parsed: ViewStatement) -> None:
-    """Run ALTER, DROP or COMMENT on the underlying table or view."""
+    """Run ALTER, DROP or COMMENT for materialized views on the tables or views that implement them."""
     found = [name for name in parsed.names if not parsed.is_conditional or _exists(context, name)]
     views = [name for name in found if _incremental(context, name)]
     tables = [_find(context, name) for name in found if name not in views]
@@ -153,7 +153,10 @@ def _keep_expired(context: Context, view: Definition) -> None:
 
 
 def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
-    """Run an incremental view's maintenance now. Inside a transaction, leave it to the background job."""
+    """Build or compact an incremental view's stored rows on the primary, after checking its ownership.
+
+    Inside a transaction, this is left to the background job.
+    """
     gateway = context.gateway
     check_owns(context, key)
     if permission.may_have_policies(context):
@@ -178,7 +181,7 @@ def _maintain(context: Context, key: Key, *, is_at_primary: bool) -> None:
 
 
 def _check_reads_all_rows(context: Context, key: Key) -> None:
-    """Refuse to maintain a view over hidden rows, whose values an error could quote."""
+    """Refuse to maintain a view over rows that row-level security hides, since an error could quote them."""
     # Imported lazily: few databases have policies.
     from ..executor.row_security.inspector import Inspector, table_sql
     from ..executor.row_security.rewriter import unsupported

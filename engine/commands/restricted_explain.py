@@ -25,7 +25,10 @@ from .explain import discard_rows, explain_result, routes_result
 def explain_secured(
     context: Context, explain: Statement, secured: Secured, run: Callable[[], Result]
 ) -> Result:
-    """Explain a rewritten statement. `run` executes it, for ANALYZE. Raises errors.Error."""
+    """Return EXPLAIN under row-level security: the rewritten SQL and its shards, but no plan or estimates.
+
+    `run` executes the statement, for ANALYZE. Raises errors.Error.
+    """
     context.connections.transactions.check_usable()
     sql = secured.statement.text.strip()
     analysis = analyse(without_row_locks(sql), context.gateway.placed)

@@ -187,7 +187,10 @@ def _set_result_cache_size(context: Context, value: str) -> None:
 
 
 def _apply(context: Context, name: str, value: str) -> None:
-    """Store a value where it takes effect. Settings without a case are read as text when they are needed."""
+    """Parse a duckraft setting's value into the session or database field that it controls, if it has one.
+
+    The other settings are read as text when they are needed.
+    """
     match name:
         case "duckraft_binding":
             context.binding = value

@@ -297,7 +297,7 @@ def data_version(context: Context) -> Result:
 
 
 def release_commits(context: Context) -> Result:
-    """End a HOLD COMMITS, and return whether no commit has begun since."""
+    """End the session's HOLD COMMITS pause, and return a row that says whether no commit has begun during it."""
     held, context.held_commits = context.held_commits, None
     is_whole = held is not None and context.gateway.transactions.holds.let_go(held)
     return Result((Column("is_whole", "BOOLEAN"),), "HOLD COMMITS", rows=[(is_whole,)])
@@ -382,7 +382,10 @@ def snapshot_under_locks() -> ProgrammingError:
 
 @contextmanager
 def own_transaction(context: Context, isolation: Isolation | None = None) -> Iterator[None]:
-    """Run the block as one transaction, by default of the session's level. None may be open. Raises errors.Error."""
+    """Wrap the block in BEGIN and COMMIT, or ROLLBACK if it fails. Raises errors.Error.
+
+    No transaction may be open yet. The isolation level defaults to the session's.
+    """
     context.run("BEGIN" if isolation is None else f"BEGIN ISOLATION LEVEL {isolation.value.upper()}").close()
     try:
         yield

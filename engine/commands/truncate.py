@@ -18,7 +18,10 @@ from .ddl.definitions import locked_for_ddl
 
 
 def truncate(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run TRUNCATE. In a transaction, the next statement sees the restarted sequences, and ROLLBACK undoes that."""
+    """Run TRUNCATE and, for RESTART IDENTITY, restart the tables' sequences.
+
+    In a transaction, the next statement sees the restarted sequences, and ROLLBACK undoes that.
+    """
     if not statement.restarts_identity:
         return changes.change(context, statement, parameters)
     from ..executor.dml.dml import truncated_tables  # Imported lazily: it needs the planner.

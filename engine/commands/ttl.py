@@ -31,7 +31,10 @@ _MIN_UNMERGED_ROWS = 1000
 def expire(
     gateway: Gateway, session: PrimarySession, table: Table, options: TableOptions, batch_rows: int
 ) -> int:
-    """Delete a batch of the oldest expired rows and their ties, and return how many. Raises errors.Error."""
+    """Add a batch of the oldest expired rows to the table's rollups, delete them, and return their number.
+
+    The batch includes all rows with the same time as its last. Raises errors.Error.
+    """
     if (condition := _batch_condition(session, table, options, batch_rows)) is None:
         return 0
     name, rollups = user_table(table), rollups_of(gateway.catalog, table.key)
@@ -78,7 +81,7 @@ def _batch_condition(
 
 
 def _configure(gateway: Gateway, session: PrimarySession) -> None:
-    """Compute rollups with the default settings, and fail rather than miss rows that a policy hides."""
+    """Set a TTL job's session to the default settings, and to fail rather than miss rows that a policy hides."""
     session.execute("SET row_security = off")
     with gateway.internal_connection(about_rows=False) as connection:
         changed = without_time(deviating(connection))
@@ -87,7 +90,10 @@ def _configure(gateway: Gateway, session: PrimarySession) -> None:
 
 
 def _check_owner(gateway: Gateway, table: Table, rollup: Key) -> None:
-    """Refuse to run the query of another role with the privileges of the table's owner."""
+    """Raise a permission error unless a rollup's owner also owns the table whose rows expire into it.
+
+    The rollup's query would otherwise run with another role's privileges.
+    """
     access = gateway.catalog.access
     owner = access.owners.get((RELATION, *rollup), "")
     if owner and not access.owns(owner, (RELATION, *table.key)):

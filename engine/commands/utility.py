@@ -25,7 +25,7 @@ from ..types import Parameters
 
 
 def gateway_statement(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement that concerns only the gateway, such as COPY … TO, EXECUTE or ATTACH."""
+    """Run a statement such as COPY … TO or ATTACH on the session's main DuckDB connection, not on each shard."""
     sql = statement.text
     fill_system_tables(context.gateway, sql)
     if statement.kind is StatementKind.ATTACHMENT:
@@ -147,7 +147,7 @@ def _compact(context: Context, tables: Collection[tuple[str, str]], verb: str = 
 
 
 def run_special_call(context: Context, statement: Statement) -> Result | None:
-    """Run a profiling or checkpoint CALL, which affects more than the gateway. Return None for other statements."""
+    """Run a CALL that switches profiling or checkpoints all shards. Return None for other statements."""
     if (call := statement.call) is None:
         return None
     if call.function in ("enable_profiling", "disable_profiling"):

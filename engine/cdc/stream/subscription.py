@@ -116,7 +116,7 @@ class Subscription:
         return [row for rows in iter(lambda: self.fetchmany(BATCH_ROWS), []) for row in rows]
 
     def close(self) -> None:
-        """End the subscription, and delete its copy. This is idempotent."""
+        """End the subscription and close its change feed, deleting any private database copy. This is idempotent."""
         self._is_closed = True
         while not self._working.acquire(timeout=0.01):
             self._wake()
@@ -128,7 +128,7 @@ class Subscription:
     # Feeds
 
     def _open(self, beginning: StartPoint) -> Feed:
-        """Open a feed at a start point: of captured rows if the log has them, or else of a private copy."""
+        """Open a change feed: of the row changes in the WAL if it has them, or else of a private database copy."""
         is_due = beginning.after >= self._uncaptured_until and not beginning.with_snapshot
         if self._is_time or is_due:
             try:
@@ -138,7 +138,7 @@ class Subscription:
         return self._new_copy(beginning)
 
     def _needs_no_copy(self) -> bool:
-        """Return whether the feed is a copy although the log has all changes from here on."""
+        """Return whether changes can now be read straight from the WAL instead of the private database copy in use."""
         feed = self._feed
         if (
             not isinstance(feed, Copy)
@@ -155,7 +155,7 @@ class Subscription:
     # DuckDB holds all of an UPDATE's changes in memory, so a copy may need as much memory as the database had.
 
     def _new_copy(self, beginning: StartPoint) -> Copy:
-        """Create a private copy at a start point, retrying with more memory if it runs out."""
+        """Create a private database copy that replays the WAL from a start point, with more memory if needed."""
         while True:
             try:
                 return Copy(self._subscriber, self._timeline, beginning, self._memory_bytes)
@@ -164,7 +164,7 @@ class Subscription:
                     raise
 
     def _grow_memory_after(self, error: Error) -> bool:
-        """Raise the next copy's memory limit if that may fix the error, and return whether it was raised."""
+        """After an out-of-memory error, raise the next database copy's memory limit; return whether it rose."""
         if error.sqlstate != OUT_OF_MEMORY or self._memory_bytes >= self._most_memory_bytes:
             return False
         self._memory_bytes = self._most_memory_bytes
@@ -173,7 +173,10 @@ class Subscription:
     # Rows
 
     def _all_rows(self, beginning: StartPoint) -> Iterator[list[Row]]:
-        """Yield the rows of successive feeds. A copy that runs out of memory between transactions is recreated."""
+        """Yield all output rows in batches, switching between the WAL and a private database copy as needed.
+
+        A copy that runs out of memory between transactions is recreated.
+        """
         restart_at: StartPoint | None = replace(beginning, after=self._feed.start, is_exact=True)
         if not beginning.with_snapshot:
             yield [self._mark(RowKind.PROGRESS, self._head(self._feed.start, self._feed.time_us))]
@@ -214,7 +217,7 @@ class Subscription:
         return self._until is not None and self._position >= self._until
 
     def _rows_of_feed(self, *, with_snapshot: bool) -> Iterator[list[Row]]:
-        """Yield the current feed's rows until the end, or until its copy is no longer needed."""
+        """Yield batches of changes and progress markers, until the end position or a switch back to the WAL."""
         feed = self._feed
         if with_snapshot:
             yield from self._snapshot()

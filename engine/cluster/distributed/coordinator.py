@@ -210,7 +210,10 @@ def _run_in_block(context: Context, statement: Statement, parameters: Parameters
 def handling_group_errors(
     context: Context, sessions: GroupSessions, statement: Statement, *, writes: bool
 ) -> Iterator[None]:
-    """Clean up in the groups after an error, and translate the error. MovedError requests a retry."""
+    """Wrap a statement so that an error rolls back its work in the groups and is translated for the client.
+
+    Nothing is rolled back if a savepoint can recover. Raises MovedError if the statement should be planned again.
+    """
     transactions = context.connections.transactions
     try:
         yield

@@ -41,7 +41,10 @@ class Footprint:
 
 
 def footprint_of(context: Context, statement: Statement) -> Footprint | None:
-    """Return a statement's footprint, or None if it neither writes nor locks rows. Raises errors.Error."""
+    """Return the distributed tables that a write may use, and whether it locks local or distributed ones.
+
+    Return None if the statement neither writes nor locks rows. Raises errors.Error.
+    """
     gateway, catalog = context.gateway, context.gateway.catalog
     is_plain = not context.temporaries and not context.has_own_macros
     if is_plain and (known := gateway.shared(WriteShapes).shape_of(statement.written)) is not None:

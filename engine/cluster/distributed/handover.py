@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 
 
 def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> None:
-    """Hand the open transaction over if a statement that goes to the primary uses groups. Raises errors.Error."""
+    """Make the primary the open transaction's coordinator, if a forwarded statement uses distributed tables.
+
+    The primary adopts the transaction's sessions in the replication groups. Raises errors.Error.
+    """
     transactions, at_primary = context.connections.transactions, context.at_primary
     transaction = transactions.explicit
     if transaction is None or transaction.read_only or not needs_handover(context, statement):
@@ -60,7 +63,10 @@ def hand_over_for(context: Context, cluster: Cluster, statement: Statement) -> N
 
 
 def take_over(context: Context, request: bytes) -> Result:
-    """Adopt a handed-over transaction on the primary. Raises errors.Error."""
+    """Become the coordinator of a replica's open transaction, by adopting its sessions in the groups.
+
+    This runs on the primary, and takes over the deferred constraint checks too. Raises errors.Error.
+    """
     secrets, changed, still, left_out, deferred, is_held = decoded(request)
     transactions, sessions = context.connections.transactions, sessions_of(context)
     sessions.adopted = transaction = transactions.open()

@@ -340,7 +340,7 @@ class RemoteParticipant:
         ]
 
     def marks(self, table: Table, shards: Collection[int]) -> Mapping[int, Mark]:
-        """Return the position of the transaction's inserts in each shard, or () for an unwritten shard."""
+        """Return a marker per shard of how far the transaction's inserts have come, or () if it is unwritten."""
         written = self.written(table)
         return {one: self._call(table.groups[one], "mark", table) if one in written else () for one in shards}
 
@@ -377,7 +377,10 @@ class RemoteParticipant:
         return name
 
     def _call(self, group: str, call: str, table: Table, *arguments: object) -> Any:
-        """Call a group's local participant (`gateway/participants/requests.py`) and return its answer."""
+        """Send a named call about a table, such as a lock or scan, to a group in the transaction; return its answer.
+
+        `gateway/participants/requests.py` serves the call.
+        """
         self._enter(group)
         answer = complete(self._sessions.value(group, Call(encoded(call, table.key, *arguments))))
         return decoded(answer)[0]
@@ -390,7 +393,7 @@ class RemoteParticipant:
 
 
 def attach(context: Context) -> None:
-    """Give a session its participant for distributed tables."""
+    """Give a session the object through which it locks, writes and scans distributed tables, if it has none."""
     if context.connections.remote is None:
         context.connections.remote = RemoteParticipant(context)
 

@@ -72,7 +72,10 @@ def can_coordinate(context: Context, statement: Statement, footprint: Footprint)
 
 
 def is_fed(context: Context, statement: Statement, footprint: Footprint) -> bool:
-    """Return whether an INSERT into a local table is fed by a query on this replica, which has the client's files."""
+    """Return whether this replica runs the query of an INSERT into a non-distributed table itself.
+
+    It has the client's files, and sends the resulting rows to the primary.
+    """
     if statement.kind is not StatementKind.INSERT or is_primary(context):
         return False
     if not footprint.locks_local or footprint.locks_remote or footprint.has_steps:
@@ -112,7 +115,10 @@ def is_distributed_ddl(context: Context, statement: Statement) -> bool:
 
 
 def _is_at_primary(context: Context) -> bool:
-    """Return whether a forwarded session coordinates the open transaction. This works on both of its nodes."""
+    """Return whether the primary coordinates the open transaction on behalf of a replica's session.
+
+    This works on both nodes.
+    """
     sessions, transaction = context.group_sessions, context.connections.transactions.explicit
     if context.client.node and sessions is not None and transaction is not None:
         return bool(sessions.begun) or sessions.adopted is transaction
@@ -120,7 +126,10 @@ def _is_at_primary(context: Context) -> bool:
 
 
 def _uses_sequence(context: Context, statement: Statement) -> bool:
-    """Return whether a write draws from or restarts a sequence, other than by `executor/dml/generated_keys.py`."""
+    """Return whether a write draws from or restarts a sequence, not counting prefetched serial keys.
+
+    `executor/dml/generated_keys.py` supplies those.
+    """
     if statement.kind in EXPLAINS:
         statement = statement.explained
     text, kind, draws = statement.text, statement.kind, context.names.may_draw

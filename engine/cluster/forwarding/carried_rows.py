@@ -52,7 +52,10 @@ class Source:
 
 
 def sources_of(context: Context, sql: str) -> list[Source]:
-    """Return the session-local tables that `sql` may read. Raises NotSupportedError for a temporary view."""
+    """Return the temporary tables and uploaded rows that `sql` may read, which the primary must be sent.
+
+    Raises NotSupportedError for a temporary view.
+    """
     if not context.temporaries and INPUT_ROWS not in sql:
         return []
     own = context.temporaries | {INPUT_ROWS}
@@ -64,7 +67,10 @@ def sources_of(context: Context, sql: str) -> list[Source]:
 
 @contextmanager
 def shipped_to_primary(context: Context, cluster: Cluster, sources: list[Source]) -> Iterator[None]:
-    """Make the rows of `sources` available on the primary inside the block. Raises errors.Error."""
+    """Send temporary tables or input rows to the primary for the block, and drop the copies afterwards.
+
+    Raises errors.Error.
+    """
     execute = partial(context.at_primary.execute, context, cluster, is_harmless=True)
     if left := context.at_primary.left:
         _drop(execute, left)
@@ -134,7 +140,7 @@ def _go_as_arrow(kinds: Sequence[str]) -> bool:
 def _insert_texts(
     connection: duck.Connection, execute: Execute, source: Source, columns: list[tuple[str, str]]
 ) -> None:
-    """Send rows in DuckDB's text format, with many values of a column in each parameter."""
+    """Copy a local query's rows into a temporary table on the primary, by INSERTs of their values as text."""
     texts = ", ".join(
         f"CAST({column} AS VARCHAR) AS c{number}" for number, (column, _) in enumerate(columns, 1)
     )

@@ -92,7 +92,10 @@ _OF_CATALOGS = re.compile(r"\bduckraft_pg\b")
 
 
 def destination_of(context: Context, statement: Statement) -> Destination:
-    """Return where a statement runs. Raises ProgrammingError for a syntax error."""
+    """Classify a replica's statement: run here, run on the primary, read table rows, or list the catalog.
+
+    Raises ProgrammingError for a syntax error.
+    """
     sql = statement.text
     place = _PLACES[statement.kind]
     if statement.object_kind in _ADMINISTERED_AT_PRIMARY and statement.kind is StatementKind.ADMIN:

@@ -66,7 +66,10 @@ def split_off_query(context: Context, statement: Statement, parameters: Paramete
 
 
 def collated_rest(context: Context, statement: Statement, fed: SplitStatement) -> str:
-    """Return `fed.rest`, changed so that a new table keeps its collations and declared types. Raises errors.Error."""
+    """Return the SQL that stores the rows of a statement whose source query is run separately.
+
+    For CREATE TABLE AS, it restores the query's collations and declared types. Raises errors.Error.
+    """
     if statement.kind is not StatementKind.CREATE_TABLE:
         return fed.rest
     collations = collations_of(context, fed.query, fed.query_parameters)
@@ -77,7 +80,7 @@ def collated_rest(context: Context, statement: Statement, fed: SplitStatement) -
 
 
 def reads_only_here(context: Context, query: str) -> bool:
-    """Return whether a query reads node-local data and no shared data."""
+    """Return whether a query reads this node's files, temporary or attached tables, and nothing replicated."""
     if context.names.may_draw(query):
         return False
     try:

@@ -111,7 +111,10 @@ _DRAWS_NOTHING_HERE = frozenset(
 def run(
     context: Context, cluster: Cluster, statement: Statement, parameters: Parameters, run_here: Handler
 ) -> Result:
-    """Run a statement on the right node. `run_here` runs it locally. Raises errors.Error."""
+    """Run a statement here, by `run_here`, or forward it to the primary, retrying during a failover.
+
+    Raises errors.Error.
+    """
     ends_at = time.monotonic() + context.at_primary.failover_timeout_s
     attempt = partial(_attempt, context, cluster, statement, parameters, run_here)
     if context.client.node:
@@ -172,7 +175,7 @@ def _attempt(
 
 
 def _is_read(statement: Statement) -> bool:
-    """Return whether a statement must wait for what its consistency level requires."""
+    """Return whether a statement reads replicated data, so that this node must be up to date before it runs."""
     if statement.verb == "SHOW":
         return LIST_ALIASES.get(statement.object_kind, statement.object_kind) not in LIVE_LISTS
     return statement.verb not in _WITHOUT_READS
@@ -347,7 +350,11 @@ def _fill_here(
     parameters: Parameters,
     run_here: Handler,
 ) -> Result:
-    """Fill a table that only this node has with rows that only the transaction at the primary sees."""
+    """Run a write's source query in the transaction on the primary, and store its rows on this node.
+
+    The target is a temporary or attached table. Raises NotSupportedError unless this is INSERT … SELECT or CREATE TABLE
+    AS.
+    """
     fed = split_off_query(context, statement, parameters) if statement.kind in _FED else None
     if fed is None or statement.kind is StatementKind.COPY_FROM:
         raise _cannot_read(statement)

@@ -62,7 +62,10 @@ def can_read_on_primary(context: Context, cluster: Cluster, statement: Statement
 
 
 def _wait_for_listing(context: Context, cluster: Cluster) -> None:
-    """Wait for this replica, or only for its DDL if it lags: listings only estimate row counts anyway."""
+    """Wait until this replica has caught up for a catalog listing, or only has all DDL if it lags.
+
+    Listings only estimate row counts anyway.
+    """
     try:
         context.reads.wait(cluster)
     except OperationalError as error:

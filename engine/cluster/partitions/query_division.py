@@ -76,7 +76,11 @@ _Divided = tuple["pa.Schema", Sequence[_Partition]]
 
 
 def divide(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Open the partitions of a query, and return a row for each. Raises errors.Error."""
+    """Split a query into partitions for parallel readers, and return a row with each one's nodes and tickets.
+
+    Each shard is one partition if it can answer the query alone. Otherwise the whole result is buffered as one. Raises
+    errors.Error.
+    """
     catch_up(context)
     statement = Statement(context.translate_nested(sql))
     if statement.kind is not StatementKind.QUERY:
@@ -117,7 +121,10 @@ def divide(context: Context, sql: str, parameters: Parameters) -> Result:
 def _by_shards(
     context: Context, stack: ExitStack, statement: Statement, parameters: Parameters
 ) -> _Divided | str:
-    """Return a partition for each shard, or the reason why that is impossible. Concurrent changes cause a retry."""
+    """Return a query's Arrow schema and one partition per shard, or a text that says why it cannot be split.
+
+    Outside a transaction, retryable errors such as concurrent DDL cause a retry.
+    """
     is_alone = context.connections.transactions.explicit is None
     for left in reversed(range(_TRIES)):
         try:
@@ -135,7 +142,7 @@ def _by_shards(
 
 
 def _sees_more(context: Context, sql: str) -> str | None:
-    """Describe what the session sees that a shard's snapshot would not, or return None."""
+    """Return why a query needs session state that shards lack, such as uncommitted writes or macros, or None."""
     transaction, groups = context.connections.transactions.explicit, context.group_sessions
     if transaction is not None and (
         not transaction.isolation.has_statement_snapshots
@@ -183,9 +190,9 @@ def _snapshot_partitions(
     places: dict[int, int],
     query: tuple[str, Parameters],
 ) -> list[_Partition]:
-    """Take snapshots of `places`, which is keyed by shard, and return the partitions.
+    """Have nodes hold snapshots of a query's shards or groups, and return a readable partition for each.
 
-    `tables` are the distributed ones.
+    `places` is keyed by shard, and `tables` are the query's distributed tables.
     """
     if tables:
         groups = groups_for(tables)
@@ -202,7 +209,7 @@ def _snapshot_partitions(
 
 
 def _tickets(keepers: SnapshotHolders, place: int, turn: int, group: str = "") -> dict[str, Ticket]:
-    """Return a ticket for each node, in an order rotated by `turn`."""
+    """Map each node that holds a shard's snapshot to the ticket for reading it, in an order rotated by `turn`."""
     nodes = list(keepers.nodes)
     first = turn % len(nodes)
     return {

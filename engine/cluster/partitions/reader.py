@@ -44,7 +44,7 @@ class Ticket:
 
     @classmethod
     def decode(cls, text: str) -> Ticket:
-        """Parse the output of `encode`. Raises OperationalError."""
+        """Parse a partition's ticket from the string given to the client. Raises OperationalError if malformed."""
         try:
             fields = json.loads(text)
         except (ValueError, RecursionError):
@@ -65,7 +65,7 @@ class BufferedResult:
 
 
 def read(context: Context, ticket: Ticket) -> Result:
-    """Return the rows of a partition. Raises errors.Error."""
+    """Stream the rows of the query partition that a ticket names, as an Arrow result. Raises errors.Error."""
     if context.wants_arrow is None:
         raise NotSupportedError(
             "partitions can only be read in Arrow format", hint="Use `connection.partitions()` to read them."

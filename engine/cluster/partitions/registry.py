@@ -46,7 +46,11 @@ def users_name(context: Context, name: str) -> str:
 
 @contextmanager
 def opening(context: Context, name: str) -> Iterator[ExitStack]:
-    """Yield a stack that replaces the entry `name` and stays open until `close`, unless the block raises."""
+    """Yield an ExitStack for the resources of a partition set or sink, which the session then keeps as `name`.
+
+    An earlier one of that name is closed first, and the new one if the block raises. Raises OperationalError if too
+    many are open.
+    """
     close(context, name)
     if len(context.partitions) >= MAX_OPEN:
         raise OperationalError(
@@ -60,7 +64,7 @@ def opening(context: Context, name: str) -> Iterator[ExitStack]:
 
 
 def close(context: Context, name: str) -> None:
-    """Close the session's entry `name`, if it exists."""
+    """Release the snapshots and files of the session's partition set or sink `name`, if it exists."""
     stack = context.partitions.pop(name, None)
     if stack is not None:
         stack.close()

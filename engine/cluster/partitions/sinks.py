@@ -60,7 +60,10 @@ class _Sink:
 
 
 def open_sink(context: Context, named: str, on_conflict: str) -> Result:
-    """Open a sink for a table, named in SQL syntax, if the session may insert into it. Raises errors.Error."""
+    """Open a staging area for a parallel load into a table, and return a row with its name and the columns.
+
+    The table is named in SQL syntax, and the session must be allowed to insert into it. Raises errors.Error.
+    """
     if on_conflict not in _INSERTS:
         raise malformed()
     catch_up(context)
@@ -104,7 +107,7 @@ def _table(context: Context, named: str) -> Table:
 
 
 def write(context: Context, name: str) -> Result:
-    """Stage the rows that the client has sent, and return a receipt for them. Raises errors.Error."""
+    """Save the client's uploaded rows in a sink's file, and return a receipt and their count. Raises errors.Error."""
     sink = registry.find(context, name, _Sink)
     opening = QueryStart(
         context.connections.gateway, f"FROM {quote_identifier(INPUT_ROWS)}", None, None, exactly
@@ -119,7 +122,10 @@ def write(context: Context, name: str) -> Result:
 
 
 def commit(context: Context, name: str, receipts: Sequence[str]) -> Result:
-    """Insert the rows of some receipts, and close the sink. It stays open if that fails. Raises errors.Error."""
+    """Insert the staged files that the receipts name into a sink's table, atomically, and close the sink.
+
+    It stays open if that fails. Raises errors.Error.
+    """
     if name not in context.partitions:
         raise closed()
     sink = registry.find(context, name, _Sink)

@@ -91,7 +91,10 @@ class SnapshotHolders:
 def snapshot_local_shards(
     context: Context, stack: ExitStack, places: Collection[int], query: tuple[str, Parameters], version: int
 ) -> SnapshotHolders:
-    """Make nodes hold snapshots of local shards, at the catalog `version`. Raises errors.Error."""
+    """Have this node and some peers hold equal snapshots of non-distributed shards, and return those nodes.
+
+    The catalog must be at `version`. Raises errors.Error.
+    """
     cluster, here = context.gateway.cluster, stack.enter_context(ExitStack())
 
     def keep_here(name: str) -> None:

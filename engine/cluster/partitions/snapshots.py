@@ -99,7 +99,7 @@ class Snapshots:
             return stream_result(opening.result(), stack)
 
     def close(self) -> None:
-        """Refuse new reads. Reads in progress may finish."""
+        """Close the idle snapshot connections and refuse new reads. Reads in progress may finish."""
         with self._lock:
             free, self._free = self._free, {}
         for copies in free.values():
@@ -172,9 +172,10 @@ def keep(
     query: tuple[str, Parameters],
     catalog_version: int | None,
 ) -> None:
-    """Take and publish snapshots that include every commit, even on a replica. Raises errors.Error.
+    """Take up-to-date snapshots of shards for a query, and register them under `name` for parallel readers.
 
-    `catalog_version` is the version that `places` refers to. It is None in a group, where the coordinator checks it.
+    A replica catches up first. `catalog_version` is the version that `places` refers to. It is None in a group, where
+    the coordinator checks it. Raises errors.Error.
     """
     gateway = context.gateway
     if gateway.cluster is not None:

@@ -19,7 +19,10 @@ _KEPT = "kept for another node"
 
 
 def run(context: Context, sql: str, parameters: Parameters) -> Result:
-    """Run a partition statement. Raises errors.Error."""
+    """Run a PARTITIONS statement, which opens, reads, writes or ends a parallel export or load.
+
+    Raises errors.Error.
+    """
     if context.client.protocol not in (EMBEDDED, "lines"):
         raise NotSupportedError(
             "partitions and sinks require the line protocol",
@@ -50,7 +53,7 @@ def run(context: Context, sql: str, parameters: Parameters) -> Result:
 def _keep(
     context: Context, name: str, places: list[int], query: tuple[str, Parameters], version: int | None
 ) -> None:
-    """Take and publish snapshots for another node, replacing its earlier ones. Clients are refused."""
+    """Take shard snapshots for another node's parallel export, replacing its earlier ones. Clients are refused."""
     if not context.client.node:  # Only the requesting node checks the privileges and the query.
         raise ProgrammingError(
             "only another node can request that snapshots be retained",

@@ -32,7 +32,10 @@ _COUNTED = ("hash", "consistent hash", "spread")
 
 
 def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool = False) -> Layout:
-    """Return the layout that results from applying `clause`. See `Request` for `is_new`. Raises errors.Error."""
+    """Return the shard layout that tables get from the sharding clause of an ALTER TABLE. Raises errors.Error.
+
+    With `is_new`, only columns and rows are kept, as by CREATE TABLE AS.
+    """
     gateway = sites.context.gateway
     if clause.replication or clause.sort_key:
         name = "REPLICATION" if clause.replication else "SORTED BY"
@@ -78,7 +81,7 @@ def altered(sites: Sites, current: Layout, clause: ShardClause, *, is_new: bool 
 
 
 def _check_plain(plan: planner.Plan) -> None:
-    """Raise NotSupportedError unless a table can be copied as plain columns and rows."""
+    """Raise NotSupportedError if a table to copy has generated columns, or other tables must move with it."""
     table, *others = plan.source.tables
     if others or plan.blueprints[0].generated:
         raise NotSupportedError(f'table "{table.name}" has generated columns or a foreign key')
@@ -140,7 +143,7 @@ def _strategy(sites: Sites, plan: planner.Plan, create: CreateTable) -> Strategy
 
 
 def _part_count(plan: planner.Plan, clause: ShardClause) -> int | None:
-    """Return the number of parts for a count-based strategy, or None for the database's default."""
+    """Return the number of partitions for new hash or even sharding, or None for the database's default."""
     current, groups = layouts.strategy_of(plan.source), clause.groups
     if not groups:
         uses_clause = clause.shards is not None or current.kind == "reference" or plan.target.is_bare
@@ -155,7 +158,7 @@ def _part_count(plan: planner.Plan, clause: ShardClause) -> int | None:
 def _places(
     gateway: Gateway, current: Layout, strategy: Strategy, clause: ShardClause, groups: Sequence[str]
 ) -> Sequence[str]:
-    """Return the group of each part."""
+    """Return the replication group for each partition of a new sharding strategy; none if not distributed."""
     if not groups or strategy.kind == "reference":
         return groups
     if clause.colocate_with is not None:

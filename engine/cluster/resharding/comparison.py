@@ -26,7 +26,7 @@ _DIFFERING = """
 
 
 def differing(sites: Sites, plan: Plan, scope: tuple[Any, ...], bits: int) -> dict[int, int]:
-    """Compare tables with their shadows by digests, and return the row count of each bucket that differs.
+    """Compare tables with their resharded copies by checksums; return each differing hash bucket's row count.
 
     This performs `steps.Compare`; `scope` is serialized. Raises errors.Error.
     """

@@ -32,7 +32,7 @@ if TYPE_CHECKING:
 
 
 def check_schema(sites: Sites, task: Task, plan: Plan) -> None:
-    """Raise errors.Error if the tables' schema no longer matches their shadows, as after CREATE INDEX."""
+    """Raise errors.Error if DDL, such as CREATE INDEX, has changed tables since their resharding was planned."""
     catalog = sites.context.gateway.catalog
     if catalog.version == sites.checked_version:
         return
@@ -48,7 +48,10 @@ def check_schema(sites: Sites, task: Task, plan: Plan) -> None:
 
 
 def decide(sites: Sites, task: Task, plan: Plan) -> Task:
-    """Record the decision to switch (`steps.Decide`). The caller holds HOME's fence. Raises errors.Error."""
+    """Commit a resharding cutover by publishing a catalog with the new layout, and return the updated task.
+
+    This performs `steps.Decide`. The caller must have blocked writes in the metadata group. Raises errors.Error.
+    """
     gateway = sites.context.gateway
     check_schema(sites, task, plan)
     before = gateway.catalog
@@ -81,7 +84,10 @@ def decide(sites: Sites, task: Task, plan: Plan) -> Task:
 
 
 def finish(sites: Sites, task: Task) -> None:
-    """Apply a decided switch at all sites, and conclude it. Raises errors.Error."""
+    """Complete a committed resharding cutover: swap in the new tables in all groups, and let statements resume.
+
+    Raises errors.Error.
+    """
     catalog = sites.context.gateway.catalog
     layout, shadow = layouts.layout_of(catalog, task.names), catalog.resharding.shadow(task.number)
     sites.epoch = 0 if shadow is None else shadow.epoch
@@ -96,7 +102,7 @@ def finish(sites: Sites, task: Task) -> None:
 
 
 def _conclude(sites: Sites, task: Task, layout: Layout) -> None:
-    """Finish a switch in the metadata group: open its swapped tables, and move the task to its next stage."""
+    """End a resharding cutover in the metadata group: unblock the new tables, and advance the task's stage."""
     gateway = sites.context.gateway
     sites.ask(HOME, "swap", task.switch, _trims(task, layout, HOME))
     if layout.groups and (not task.target.groups or task.wanted.is_bare):
@@ -115,7 +121,10 @@ def _learn_definitions(sites: Sites, task: Task) -> None:
 
 
 def _trims(task: Task, layout: Layout, site: str) -> list[tuple[int | None, list[str]]]:
-    """Return the conditions for rows that a site must delete from retained shards, for `shadows.open_swapped`."""
+    """Return (shard, SQL conditions) for the moved rows that a group must delete from shards that it keeps.
+
+    There is one condition for each table. The shard is None for all shards of a group.
+    """
     groups = layouts.groups_in(layout)
     return [
         (
@@ -155,7 +164,10 @@ def _over_groups(catalog: Catalog, before: Catalog, plan: Plan, switch: int) -> 
 
 
 def _concluded(task: Task) -> Task:
-    """Return a task as it is after its switch: in the reversible or the cleaning stage, with any outcome."""
+    """Return a resharding task advanced past its cutover: to the reversible stage, or else to cleanup.
+
+    Its outcome is set to done or reversed, unless it has only reached an intermediate layout.
+    """
     if task.is_detour:
         return replace(task, stage=Stage.CLEANING)
     if task.is_reversing:

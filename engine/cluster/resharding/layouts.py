@@ -25,7 +25,10 @@ _ROW_HASH = "system.main.hash(rowid)"
 
 
 def layout_of(catalog: Catalog, names: Sequence[TableKey]) -> Layout:
-    """Return the current layout of tables. Raises ProgrammingError (42P01) if one no longer exists."""
+    """Return the named tables' current sharding: their catalog entries and their replication groups.
+
+    Raises ProgrammingError (42P01) if one no longer exists.
+    """
     tables: list[Table] = []
     groups: tuple[str, ...] = ()
     for name in names:
@@ -59,7 +62,7 @@ def check_unlinked(gateway: Gateway, layout: Layout) -> None:
 
 
 def check_kept_keys(gateway: Gateway, wanted: Layout) -> None:
-    """Raise NotSupportedError if a copy without constraints would lose keys that duckraft enforces."""
+    """Raise NotSupportedError if resharding only columns and rows would lose foreign or cross-shard unique keys."""
     for one in wanted.tables:
         table = gateway.catalog.listed_table(*one.key)
         if table is None or not wanted.is_bare:
@@ -88,22 +91,25 @@ def strategy_of(layout: Layout) -> Strategy:
 
 
 def groups_in(layout: Layout) -> tuple[str, ...]:
-    """Return the layout's distinct groups. If there are any, they are its places."""
+    """Return a shard layout's distinct replication groups in order, or () if it is not distributed."""
     return tuple(dict.fromkeys(layout.groups))
 
 
 def sites_of(layout: Layout) -> tuple[str, ...]:
-    """Return the databases that store the layout's rows."""
+    """Return the replication groups that store a layout's rows, or the metadata group if it is not distributed."""
     return groups_in(layout) or (HOME,)
 
 
 def place_count(layout: Layout) -> int:
-    """Return the layout's number of groups, or of shards if it is local."""
+    """Return a layout's number of replication groups, or of shards if it is not distributed."""
     return len(groups_in(layout)) or strategy_of(layout).shard_count
 
 
 def place_sql(layout: Layout, table: Table) -> str:
-    """Return an SQL expression for the place of a row of `table`. It is 0 for a reference table."""
+    """Return SQL for the number of a row's group in a layout, or of its shard if it is not distributed.
+
+    It is 0 for a reference table.
+    """
     groups, strategy = groups_in(layout), table.strategy
     if table.is_reference:
         return "0"

@@ -29,7 +29,10 @@ if TYPE_CHECKING:
 
 
 def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
-    """Return the layouts that rewrite one table, or all. Co-located tables are copied together. Raises errors.Error."""
+    """Return the layouts for REWRITE of one table, or of all, that still have DuckDB's own keys and indexes.
+
+    Co-located tables share a layout, and are copied together. Raises errors.Error.
+    """
     gateway, found = sites.context.gateway, []
     check_upgraded(gateway)
     catalog, seen = gateway.catalog, set[TableKey]()
@@ -53,7 +56,7 @@ def legacy_layouts(sites: Sites, name: TableKey | None) -> list[Layout]:
 
 
 def _is_legacy(sites: Sites, name: TableKey) -> bool:
-    """Return whether any site stores a table with DuckDB's own keys or indexes, so that it needs REWRITE."""
+    """Return whether any group stores a table with DuckDB's own keys or indexes, so that it needs REWRITE."""
     layout = layouts.layout_of(sites.context.gateway.catalog, [name])
     return any(sites.ask(site, "legacy", [name]) for site in layouts.sites_of(layout))
 
@@ -83,7 +86,10 @@ def _check_unlinked(name: TableKey, linked: set[TableKey]) -> None:
 
 
 def rewrite_reference(sites: Sites, layout: Layout) -> None:
-    """Rewrite each copy of a reference table, atomically. Raises errors.Error."""
+    """Recreate each copy of a reference table atomically, without DuckDB's own keys and indexes.
+
+    Raises errors.Error.
+    """
     (table,) = layout.tables
     for group in layouts.groups_in(layout):
         sites.execute(group, f"REWRITE {user_table(table)} NOWAIT").close()

@@ -65,14 +65,20 @@ class Mover:
         """This counts the failed attempts to fence."""
 
     def carry_out(self, rules: steps.Steps[steps.Answered]) -> steps.Answered:
-        """Run a sequence of protocol steps to its end. Raises errors.Error."""
+        """Perform the steps that a resharding protocol generator yields, and return its result.
+
+        Any locks that block writes in the metadata group are released afterwards. Raises errors.Error.
+        """
         try:
             return drive_blocking(rules, self._ask)
         finally:
             self._release_fence()
 
     def fill(self) -> None:
-        """Backfill the existing rows, resuming from the task's saved progress. Raises errors.Error."""
+        """Copy the existing rows to the new shards, resuming from saved progress, and advance the task's stage.
+
+        Raises errors.Error.
+        """
         plan, progress = self._plan, self.task.progress
         parts = [
             (site, leg, shard)
@@ -98,7 +104,10 @@ class Mover:
 
     @contextmanager
     def throttled(self) -> Iterator[None]:
-        """Sleep after the block if clients need the CPU. Raises SteeredError."""
+        """Sleep after the block, in proportion to its CPU time, if clients need the CPU.
+
+        Raises SteeredError if the task has been paused, canceled or otherwise redirected.
+        """
         begun_at, worked_s = time.monotonic(), self._sites.worked_s
         yield
         due_at = begun_at + (self._sites.worked_s - worked_s) / SHARE
@@ -109,7 +118,10 @@ class Mover:
         self.task = tasks.update(self._gateway, self.task, lambda task: replace(task, **fields))
 
     def _fill_piece(self, parts: Sequence[tuple[str, int, int]], progress: Progress) -> Progress:
-        """Copy one piece and return the new progress. `parts` lists the remaining (site, leg, shard) triples."""
+        """Copy the next batch of existing rows to their new shards, and return the updated backfill progress.
+
+        `parts` lists the remaining (site, table number, shard) triples.
+        """
         site, leg, _ = parts[0]
         shards = [shard for *where, shard in parts if where == [site, leg]]
         at = (progress.part, progress.row, progress.end)
@@ -121,7 +133,7 @@ class Mover:
         return replace(progress, rows_done=done, part=part, row=row, end=end)
 
     def _pieces_for(self, site: str, pieces: Sequence[Any]) -> list[tuple[Any, ...]]:
-        """Return the pieces destined for a site, with each `cell` converted to that site's shard number."""
+        """Return the batches of moved rows that go to one group, renumbered by that group's own shards."""
         if site == HOME or self._plan.target.tables[0].is_reference:
             return list(pieces)
         shards = self._plan.strategy_in_groups(0).shard_count
@@ -130,7 +142,10 @@ class Mover:
         return [tuple(piece._replace(cell=piece.cell - first)) for piece in mine]
 
     def _scope_for(self, site: str, scope: steps.Scope) -> steps.Scope:
-        """Narrow a scope to the keys that a source can have, so that a source without any is skipped during a fence."""
+        """Return a selection of rows narrowed to the shard keys that one source group can store.
+
+        A group without any can then be skipped while writes are blocked.
+        """
         if site == HOME or scope.keys is None:
             return scope
         source = self._plan.source
@@ -190,7 +205,7 @@ class Mover:
         return not blocker
 
     def _fence_home(self, timeout_s: float) -> str:
-        """Try to fence the metadata group. Return a description of the blocker, or "" on success."""
+        """Try to block writes in the metadata group for a cutover. Return "" on success, or describe the blocker."""
         cutover.check_schema(self._sites, self.task, self._plan)
         if self._rounds and self._plan.source.groups:
             # A transaction that has written to one group and waits at another's fence would keep the first from being
@@ -227,10 +242,10 @@ class Mover:
             fence.close()
 
     def _back_off(self) -> None:
-        """Sleep before the next round, longer with each failed fence, up to five seconds."""
+        """Sleep before the next cutover attempt, longer with each failure to block writes, up to five seconds."""
         self._rest(min(0.2 * (1 + self._rounds), 5.0))
 
 
 def _plain(scope: steps.Scope) -> tuple[Any, ...]:
-    """Return a scope of rows as a serializable tuple of (family, keys, bits, hashes)."""
+    """Return a selection of rows to copy as a serializable tuple of (family, keys, bits, hashes)."""
     return scope.family, scope.keys, scope.bits, scope.hashes

@@ -48,7 +48,7 @@ def directory_of(layout: Layout) -> DirectoryStrategy:
 
 
 def bound_at(ranges: RangeStrategy, bound: Sequence[Value]) -> int | None:
-    """Return the number of the part that ends at `bound`, or None if there is no such bound."""
+    """Return the index of the key range that ends at `bound`, or None if there is no such bound."""
     point = RangeStrategy(ranges.key, (tuple(bound),), has_maxvalue=True).points[0]
     return ranges.points.index(point) if point in ranges.points else None
 
@@ -74,7 +74,7 @@ def with_bound(layout: Layout, bound: Sequence[Value], group: str = "") -> Layou
 
 
 def without_bound(layout: Layout, number: int) -> Layout:
-    """Merge a range with the next one, or drop it if it is the last."""
+    """Return a layout without one range bound: its range merges with the next, or is dropped if it is last."""
     ranges, groups = ranges_of(layout), list(layout.groups)
     if groups:
         del groups[min(number + 1, len(groups) - 1)]
@@ -90,7 +90,10 @@ def with_moved_bound(layout: Layout, number: int, bound: Sequence[Value]) -> Lay
 
 
 def with_entries(layout: Layout, values: Sequence[Value], part: int, group: str = "") -> Layout:
-    """Assign directory values to `part`. That may be a new last part, which goes to `group` in a distributed table."""
+    """Return a directory-sharded layout in which these key values map to the partition `part`.
+
+    That may be a new last partition, which goes to `group` in a distributed table.
+    """
     directory = directory_of(layout)
     added = DirectoryStrategy(directory.key, part + 1, tuple((value, part) for value in values))
     others = [
@@ -106,7 +109,7 @@ def with_entries(layout: Layout, values: Sequence[Value], part: int, group: str 
 
 
 def with_merged_entries(layout: Layout, kept: int, gone: int) -> Layout:
-    """Merge the directory part `gone` into `kept`, and renumber the later parts."""
+    """Return a directory-sharded layout with shard `gone` merged into `kept`, and later shards renumbered."""
     directory = directory_of(layout)
 
     def number(part: int) -> int:
@@ -123,15 +126,15 @@ def with_merged_entries(layout: Layout, kept: int, gone: int) -> Layout:
 
 
 def in_group(layout: Layout, parts: Sequence[int], group: str) -> Layout:
-    """Return the layout with `parts` moved to `group`."""
+    """Return a shard layout in which these partitions are assigned to the replication group `group`."""
     groups = [group if part in parts else known for part, known in enumerate(layout.groups)]
     return with_strategy(layout, strategy_of(layout), groups)
 
 
 def balance_by_count(before: Sequence[str], groups: Sequence[str]) -> list[str]:
-    """Reassign equal-sized parts so that all `groups` have the same number, give or take one.
+    """Return a new group for each partition, so that all `groups` have the same number, give or take one.
 
-    A group gives up evenly spaced parts, because its own shards are ranges of the same hash.
+    A group gives up evenly spaced partitions, because its own shards are ranges of the same hash.
     """
     held = {group: [part for part, known in enumerate(before) if known == group] for group in groups}
     share, rest = divmod(len(before), len(groups))
@@ -150,7 +153,7 @@ def balance_by_count(before: Sequence[str], groups: Sequence[str]) -> list[str]:
 
 
 def balance_by_rows(before: Sequence[str], groups: Sequence[str], rows: Sequence[int]) -> list[str]:
-    """Assign parts of the sizes in `rows` to `groups`, until no single move improves the balance much."""
+    """Return a new group for each partition, moving them greedily until the groups' row counts are about even."""
     after = list(before)
 
     def load(group: str) -> int:

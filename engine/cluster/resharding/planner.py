@@ -54,17 +54,17 @@ class Plan:
 
     @property
     def groups(self) -> tuple[str, ...]:
-        """Return all source and target groups, in fencing order."""
+        """Return all source and target groups sorted by name, the order in which their writes are blocked."""
         return tuple(sorted({*self.source.groups, *self.target.groups}))
 
     @property
     def shadows(self) -> tuple[Blueprint, ...]:
-        """Return the blueprints of the shadow tables."""
+        """Return the definitions of the new tables that resharding fills, without constraints if so requested."""
         return tuple(one.bare() if self.target.is_bare else one for one in self.blueprints)
 
     @property
     def definitions(self) -> str:
-        """Return a digest of the schema that the shadows copy from the tables."""
+        """Return a hash of the resharded tables' DDL and macros, by which later schema changes are detected."""
         schemas = [
             (
                 one.statements(one.table.schema),
@@ -79,12 +79,12 @@ class Plan:
 
     @property
     def is_uniform(self) -> bool:
-        """Return whether all source sites have the same number of shards, which reversing the task assumes."""
+        """Return whether all source groups have the same number of shards, which reversing the task assumes."""
         return len(set(self.shards.values())) == 1
 
     @property
     def targets(self) -> tuple[str, ...]:
-        """Return the sites that receive rows."""
+        """Return the groups that receive rows; for a non-distributed layout, the metadata group if any rows move."""
         kept = {one.new for one in self.kept}
         places = [place for place in range(layouts.place_count(self.target)) if place not in kept]
         groups = layouts.groups_in(self.target)
@@ -92,13 +92,13 @@ class Plan:
 
     @property
     def sources(self) -> tuple[str, ...]:
-        """Return the sites whose rows are read. A reference table is read from only one."""
+        """Return the groups whose rows resharding reads. A reference table is read from only one."""
         sites = layouts.sites_of(self.source)
         return sites[:1] if self.source.tables[0].is_reference else sites
 
     @property
     def move(self) -> Move:
-        """Return the plan in the form that the protocol uses."""
+        """Return the resharding protocol's parameters: source and target groups, batch size and checksum buckets."""
         rows, size = self.progress.rows, self.progress.bytes
         piece_rows = max(100, min(_PIECE_ROWS, _PIECE_BYTES * rows // size if size else _PIECE_ROWS))
         bits = min(max((rows // 16).bit_length(), 8), 18)
@@ -127,7 +127,7 @@ class Plan:
         return HashStrategy(strategy.key, count) if strategy.key else SpreadStrategy(count)
 
     def route(self, site: str) -> Route:
-        """Return a site's `Route`: the SQL that finds each row's destination, and the shards that are retained."""
+        """Return a group's resharding instructions: SQL for each row's destination, and the shards kept in place."""
         families, kept = self.families, self.kept
         legs = tuple(
             self._leg(number, is_linked=(number,) not in families) for number in range(len(self.blueprints))
@@ -166,7 +166,10 @@ class Plan:
 
 
 def plan_from_schema(sites: Sites, source: Layout, target: Layout) -> Plan:
-    """Build a plan from the tables' schema, without counting their rows. Raises errors.Error."""
+    """Fetch the tables' definitions from their groups, and return a resharding plan without row counts.
+
+    Raises errors.Error.
+    """
     names = [table.key for table in source.tables]
     schemas = {
         site: [Blueprint.unpacked(one) for one in sites.ask(site, "describe", names)]
@@ -183,7 +186,10 @@ def plan_from_schema(sites: Sites, source: Layout, target: Layout) -> Plan:
 
 
 def with_row_counts(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
-    """Add row counts and retained shards to a plan. Raises errors.Error; NoShardError if a row has no place."""
+    """Count the rows that resharding moves, and return the plan with these and the shards kept in place.
+
+    Raises errors.Error; NoShardError if a row has no shard in the new layout.
+    """
     source, target = plan.source, plan.target
     names = [table.key for table in source.tables]
     places = [layouts.place_sql(target, table) for table in target.tables]
@@ -206,7 +212,7 @@ def with_row_counts(sites: Sites, plan: Plan, *, may_keep: bool) -> Plan:
 
 
 def estimated_s(progress: Progress) -> float:
-    """Estimate the duration of an unthrottled task."""
+    """Estimate the seconds that an unthrottled resharding task takes, from its rows and bytes."""
     return round(_FIXED_S + progress.rows / _ROWS_PER_S + progress.bytes / _BYTES_PER_S, 1)
 
 
@@ -221,7 +227,7 @@ def in_order(blueprints: Sequence[Blueprint]) -> list[int]:
 
 
 def _successors(source: Layout, target: Layout, counts: Counts) -> dict[int, int]:
-    """Map each old place to the new place that it could become without being rewritten."""
+    """Map each old shard or group to the one in the new layout that it could become without being rewritten."""
     if source.groups or target.groups:
         before, after = layouts.groups_in(source), layouts.groups_in(target)
         return {old: after.index(group) for old, group in enumerate(before) if group in after}
@@ -242,7 +248,7 @@ def _successors(source: Layout, target: Layout, counts: Counts) -> dict[int, int
 
 
 def _kept(plan: Plan, counts: Counts, successors: Mapping[int, int]) -> tuple[RetainedShard, ...]:
-    """Return the shards or groups that need no rewrite: they gain no rows, and lose few enough for `TRIM_S`."""
+    """Return the shards or groups kept in place: they gain no rows, and lose few enough to delete at cutover."""
     source, target = plan.source, plan.target
     kind = layouts.strategy_of(target).kind
     if not layouts.has_same_key(source, target) or kind == "spread" or (kind == "hash" and not source.groups):

@@ -32,7 +32,10 @@ if TYPE_CHECKING:
 
 
 def planned(sites: Sites, wanted: Layout, reversible_s: float) -> tuple[Plan, bool]:
-    """Return the plan for reaching a layout, and whether it is only an intermediate detour. Raises errors.Error."""
+    """Return the resharding plan for a layout, and whether it leads only to an intermediate layout.
+
+    That is needed if the target shard files are those that the tables use now. Raises errors.Error.
+    """
     catalog = sites.context.gateway.catalog
     source = layouts.layout_of(catalog, [table.key for table in wanted.tables])
     _check_keys(source, wanted)
@@ -81,7 +84,10 @@ def prepare(sites: Sites, task: Task) -> None:
 
 
 def drop(sites: Sites, task: Task) -> None:
-    """Drop a task's shadows and fences at all sites. Raises errors.Error, but only after trying every site."""
+    """Drop a resharding task's shadow tables, and unblock writes, in all its groups and the metadata group.
+
+    Raises errors.Error, but only after trying every group.
+    """
     gateway = sites.context.gateway
     if not task.groups and gateway.catalog.resharding.shadow(task.number) is None:
         return
@@ -137,7 +143,7 @@ def _group_shadow(plan: Plan, number: int) -> Table:
 
 
 def _local_shadow(plan: Plan, number: int) -> Table:
-    """Return the catalog entry of a table's shadow on local shards, with the new strategy and files."""
+    """Return the catalog entry of a table's resharded, non-distributed copy, with the new strategy and files."""
     wanted, there = plan.target.tables[number], plan.shadows[number].table
     return replace(
         without_local_keys(plan.source.tables[number]),
@@ -151,7 +157,7 @@ def _local_shadow(plan: Plan, number: int) -> Table:
 
 
 def _colocate_with_match(catalog: Catalog, wanted: Layout) -> Layout:
-    """Place a local layout in the files of another table with the same strategy, if there is one."""
+    """Return a non-distributed layout placed in the shard files of an equally sharded table, if there is one."""
     first, names = wanted.tables[0], {table.key for table in wanted.tables}
     if wanted.groups or first.placements or not first.shard_key:
         return wanted

@@ -35,7 +35,10 @@ _POLL_S = 0.02
 
 
 def replace_online(context: Context, statement: Statement) -> Result | None:
-    """Run CREATE OR REPLACE TABLE as a task, or return None if it does not qualify. Raises errors.Error."""
+    """Run `CREATE OR REPLACE TABLE t SHARD BY … AS FROM t` as online resharding, and wait for its result.
+
+    Return None if the statement does not qualify. Raises errors.Error.
+    """
     if context.connections.transactions.explicit is not None or context.temporaries or statement.is_temporary:
         return None
     create = statement.create_table
@@ -83,7 +86,7 @@ def _concerns_triggers(context: Context, create: CreateTable) -> bool:
 
 
 def _rows_of(context: Context, task: int) -> int:
-    """Wait until a task has switched, and return its row count. Canceling the statement cancels the task."""
+    """Wait for a resharding task's cutover, and return its row count. Canceling the statement cancels the task."""
     try:
         _enforce_lock_timeout(context, task)
         rows: int = context.run(f"WAIT FOR TASK {task}").fetchall()[0][3]
@@ -97,7 +100,10 @@ def _rows_of(context: Context, task: int) -> int:
 
 
 def _enforce_lock_timeout(context: Context, number: int) -> None:
-    """Wait until a task is decided, if `lock_timeout` is set. On a timeout, cancel it and raise LockTimeoutError."""
+    """Wait for a resharding task's cutover, if `lock_timeout` is set.
+
+    If locks block the task for longer than that, cancel it and raise LockTimeoutError.
+    """
     timeout_s, free_at = context.connections.transactions.lock_timeout_s, time.monotonic()
     while timeout_s is not None:
         known = context.gateway.catalog.resharding

@@ -33,7 +33,10 @@ _WHICH = "Use SHOW SHARDS FROM the table to see the keys of each shard."
 
 
 def requested_layout(sites: Sites, request: Request, name: TableKey) -> Layout:
-    """Return the layout requested for one table, including the tables that move with it. Raises errors.Error."""
+    """Return the shard layout that an ALTER, SPLIT, MERGE or MOVE requests for a table and those tied to it.
+
+    Raises errors.Error.
+    """
     goes_alone = request.verb is Verb.ALTER and not request.cascades
     names = [name] if goes_alone else layouts.colocated_with(sites.context.gateway.catalog, name)
     current = layouts.linked_layout(sites.context.gateway, names)
@@ -198,7 +201,10 @@ def _with_parts_in(current: Layout, moved: Sequence[int], group: str) -> Layout:
 
 
 def _with_values(sites: Sites, current: Layout, request: Request) -> Layout:
-    """Return the layout with the request's directory values moved to a shard, which may be a new local one."""
+    """Return a directory-sharded layout with the requested key values mapped to another shard.
+
+    That may be a new shard if the table is not distributed.
+    """
     directory, (number,) = parts.directory_of(current), request.numbers
     values = _values(sites, current, request.values)
     if not current.groups and number == directory.shard_count:
@@ -219,14 +225,14 @@ def _shard(layout: Layout, number: int) -> int:
 
 
 def _parts_of(layout: Layout, shard: int) -> list[int]:
-    """Return the strategy's parts that make up a shard: all those of its group, or the local shard itself."""
+    """Return the partitions that a shard number stands for: all those of its group, or itself if not distributed."""
     if not layout.groups:
         return [shard]
     return [part for part, group in enumerate(layout.groups) if group == _group_of(layout, shard)]
 
 
 def _group_of(layout: Layout, shard: int) -> str:
-    """Return the group that a shard number stands for, or "" if the layout is local."""
+    """Return the replication group that a shard number stands for, or "" if the layout is not distributed."""
     return layouts.groups_in(layout)[shard] if layout.groups else ""
 
 

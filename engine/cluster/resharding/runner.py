@@ -48,7 +48,10 @@ class Runners:
         gateway.close_tasks = self.close
 
     def wake(self) -> None:
-        """Start a thread for each unfinished task that has none, if this is the primary. Raises errors.Error."""
+        """Start a thread for each unfinished resharding task without one, if this is the primary.
+
+        Raises errors.Error.
+        """
         with self._lock:
             if self._closing.is_set() or not self._gateway.accepts_writes:
                 return
@@ -148,7 +151,10 @@ class _Runner:
         )
 
     def _attempt(self, task: Task) -> None:
-        """Copy, catch up and switch; or keep the old layout up to date, and switch back on request."""
+        """Run one resharding attempt: backfill the rows, copy recent writes, and commit the cutover.
+
+        After a reversible cutover, it instead keeps the old layout up to date, and switches back on request.
+        """
         sites, is_back = self._sites, task.stage is Stage.REVERSIBLE
         sites.epoch, sites.checked_version = tasks.next_epoch(self._gateway), -1
         source = layouts.layout_of(self._gateway.catalog, task.names)
@@ -173,7 +179,7 @@ class _Runner:
         mover.carry_out(rules.switch(mover.move))
 
     def _idle(self, mover: Mover, duration_s: float) -> bool:
-        """Wait for up to `duration_s`, and return whether a reversal has been requested."""
+        """Wait for up to `duration_s`, and return whether REVERSE TASK has asked to restore the old layout."""
         ends_at = time.monotonic() + duration_s
         while not (now := self._rest(mover.task, 0.0)).is_reversing and time.monotonic() < ends_at:
             self._closing.wait(5 * _POLL_S)
@@ -181,7 +187,10 @@ class _Runner:
         return now.is_reversing
 
     def _rest(self, task: Task, duration_s: float, *, may_be_paused: bool = False) -> Task:
-        """Sleep, and return the task's current state. Raises SteeredError as soon as the attempt must end."""
+        """Sleep, and return the resharding task's current state. A request to reverse it ends the sleep.
+
+        Raises SteeredError as soon as the task is paused, expires or changes its stage, or this thread must stop.
+        """
         ends_at = time.monotonic() + duration_s
         while True:
             now = self._task()
@@ -229,7 +238,7 @@ def _expired(task: Task) -> Task:
 
 
 def _cleaned(task: Task) -> Task:
-    """Return a task's state after cleanup: ended, or planning again after a detour."""
+    """Return a resharding task after cleanup: ended, or planning again if its layout was only intermediate."""
     task = replace(task, target=Layout(), kept=(), groups=(), is_detour=False)
     if task.outcome is Outcome.OPEN:
         return replace(task, stage=Stage.PLANNING)

@@ -44,7 +44,7 @@ class Sites:
 
     @property
     def are_busy(self) -> bool:
-        """Return whether sites have recently reported both active clients and a shortage of CPU."""
+        """Return whether the groups being resharded have recently reported both active clients and a CPU shortage."""
         return time.monotonic() < min(self._at_work_until, max(self._crowded_until.values(), default=0.0))
 
     @property
@@ -53,7 +53,10 @@ class Sites:
         return time.thread_time() + self._elsewhere_s
 
     def ask(self, site: str, name: str, *arguments: Any) -> Any:
-        """Call the `Site` method `name` at a site, and return its result. Raises errors.Error."""
+        """Send a named resharding request to a group's primary, record its CPU load, and return its answer.
+
+        `name` is a method of `Site`. Raises errors.Error.
+        """
         # A dry run only reads, and its client may not send the internal statement.
         if site == HOME and not self.task:
             return getattr(Site(self.context, 0, 0), name)(*arguments)
@@ -68,7 +71,7 @@ class Sites:
         return answer
 
     def execute(self, site: str, sql: str, parameters: Parameters = None) -> Result:
-        """Run a statement at the primary of a site. Raises errors.Error."""
+        """Run SQL on the primary of a replication group or of the metadata group. Raises errors.Error."""
         if site == HOME:
             return self._execute(sql, parameters)
         return sessions_of(self.context).execute(site, sql, parameters)

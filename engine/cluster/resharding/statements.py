@@ -51,7 +51,10 @@ _ERRORS: dict[str, type[Error]] = {"23": NoShardError, "0A": NotSupportedError, 
 
 
 def run(context: Context, statement: Statement, parameters: Parameters) -> Result:
-    """Run a statement whose `object_kind` is TASK. Raises errors.Error."""
+    """Run a statement that starts, controls or waits for resharding tasks, and return a row for each task.
+
+    The internal RESHARD STEP is served here too. Raises errors.Error.
+    """
     request = statement.resharding
     if request.verb is Verb.STEP:
         return serve(context, parameters)
@@ -77,7 +80,7 @@ def run(context: Context, statement: Statement, parameters: Parameters) -> Resul
 
 
 def _enter(context: Context, request: Request) -> list[Row]:
-    """Register the tasks that a statement requests or, for a dry run, report what they would do."""
+    """Start the resharding tasks that a statement requests, and return a row for each; a dry run only estimates."""
     gateway, rows = context.gateway, []
     sites = Sites(context, context.run, 0)
     for wanted in _wanted(sites, request):
@@ -149,7 +152,7 @@ def _has_layout(gateway: Gateway, wanted: Layout) -> bool:
 
 
 def _pin(gateway: Gateway, wanted: Layout) -> None:
-    """Pin tables to their current location if an ON clause has named it."""
+    """Mark tables as pinned in the catalog if an ON clause has named their location, so REBALANCE skips them."""
     with changing_catalog(gateway):
         catalog = gateway.catalog
         for name in (table.key for table in wanted.tables if table.is_pinned):

@@ -45,7 +45,10 @@ def find(resharding: Resharding, number: int) -> Task:
 
 
 def register(gateway: Gateway, wanted: Layout, reversible_s: float) -> Task:
-    """Register a new task, and confirm any reversible tasks on the same tables. Raises errors.Error."""
+    """Add a resharding task to the catalog and return it. Raises errors.Error.
+
+    Earlier tasks on the same tables are confirmed, and can no longer be reversed.
+    """
     names = tuple(table.key for table in wanted.tables)
 
     def entered(resharding: Resharding) -> Resharding:
@@ -101,7 +104,10 @@ def update(gateway: Gateway, task: Task, changed: Callable[[Task], Task]) -> Tas
 
 
 def next_epoch(gateway: Gateway) -> int:
-    """Increment and return the catalog's epoch, by which sites reject older attempts. Raises errors.Error."""
+    """Increment and return the resharding attempt number, by which groups reject older attempts.
+
+    Raises errors.Error.
+    """
     with gateway.write_lock:
         amend(gateway, lambda resharding: replace(resharding, epoch=resharding.epoch + 1))
         return gateway.catalog.resharding.epoch

@@ -22,10 +22,10 @@ from .tables import rebuild_table
 def add_primary_key(
     gateway: Gateway, connections: SessionConnections, table: Table, alteration: Alteration
 ) -> bool:
-    """Run an ALTER if it adds a primary key to an evenly spread table, and return whether it did.
+    """Run ADD PRIMARY KEY on a table without a shard key by rebuilding it, hash-sharded by that key.
 
-    A table with indexes, foreign keys, generated columns or sequence defaults would lose them, so it is not resharded
-    and is left to `altered_keys.py`. Raises errors.Error.
+    Return False, doing nothing, for any other ALTER or table. A table with indexes, foreign keys, generated columns or
+    sequence defaults would lose them, so it is left to `altered_keys.py`. Raises errors.Error.
     """
     if alteration.action is not Action.ADD_CONSTRAINT or not isinstance(table.strategy, SpreadStrategy):
         return False

@@ -123,7 +123,7 @@ def alter(context: Context, statement: Statement) -> Result:
 
 
 def check_alter(context: Context, statement: Statement) -> None:
-    """Raise those errors of an ALTER TABLE that the catalog shows. The caller holds the write lock."""
+    """Validate an ALTER TABLE against the catalog without running it. The caller holds the write lock."""
     if (table := context.gateway.find_listed(statement.target or ("",))) is not None:
         _checked(context, table, statement.text)
 

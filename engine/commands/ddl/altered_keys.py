@@ -131,7 +131,10 @@ class AlteredKeys:
         return changed
 
     def _check_retyped(self, gateway: Gateway, table: Table, key: UniqueKey, writers: Writers | None) -> bool:
-        """Raise errors.Error if a local key does not allow the new type. Returns whether its rows were checked too."""
+        """After a column's type change, validate a unique key that each shard enforces alone. Raises errors.Error.
+
+        Return whether the rows were checked for duplicates too, as they are for a unique index.
+        """
         if not (self.retyped and writers and key.declaration):
             return False
         if key.kind is not KeyKind.INDEX:
@@ -148,7 +151,10 @@ class AlteredKeys:
 
 
 def altered_keys(table: Table, alteration: Alteration) -> tuple[str, AlteredKeys]:
-    """Return an ALTER TABLE as the shards get it, and what it does to keys. Raises errors.Error."""
+    """Split an ALTER TABLE into its SQL for the shards and its effect on the keys that duckraft enforces.
+
+    Raises errors.Error.
+    """
     if alteration.item:
         return _of_added(table, alteration)
     nullable = alteration.column_of(Action.DROP_NOT_NULL)
@@ -214,7 +220,7 @@ def _add(context: Context, table: Table, item: list[Lexeme]) -> bool:
 
 
 def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence[str], change: str) -> None:
-    """Publish a catalog with changed keys, and apply `change` to the primary key's `columns` along with it."""
+    """Publish a catalog with changed keys, and run SET or DROP NOT NULL on the primary key's columns with it."""
     gateway, actions = context.gateway, [f"ALTER {quote_identifier(name)} {change}" for name in columns]
     if not actions or table.is_distributed:
         gateway.views.publish(catalog)
@@ -233,7 +239,7 @@ def _publish(context: Context, table: Table, catalog: Catalog, columns: Sequence
 
 
 def _key_called(table: Table, name: str) -> UniqueKey | None:
-    """Return the constraint in `unique_keys` that has this name, or else is listed under it."""
+    """Return a table's primary key or unique constraint by its stored or displayed name, or None."""
     keys = [key for key in reversed(table.unique_keys) if key.kind is not KeyKind.INDEX]
     by_name = {listed_name(table, key).lower(): key for key in keys}
     by_name = {

@@ -69,7 +69,7 @@ class Blueprint:
         return made
 
     def rewriting(self, gateway: Gateway, home: int) -> list[str]:
-        """Return the statements that replace the table on a shard with one of this blueprint, and keep its rows."""
+        """Return the SQL that recreates a table on one shard with this definition, keeping its rows through a copy."""
         table, generated = self.table, {name.lower() for name in self.generated}
         live, aside = (table_on(home, table.schema, name) for name in (table.name, _ASIDE))
         names = ", ".join(
@@ -82,13 +82,16 @@ class Blueprint:
         return [*copy, f"INSERT INTO {live} ({names}) FROM {aside}", f"DROP TABLE {aside}", *rest]
 
     def bare(self) -> Blueprint:
-        """Return the blueprint that CREATE TABLE AS would produce: columns and collations only."""
+        """Return this table definition reduced to columns and collations, as CREATE TABLE AS would produce it."""
         table = replace(self.table, primary_key=(), constraint_names=(), replication="")
         columns_sql = column_list(table.columns, collations_in(f"CREATE TABLE t {self.columns_sql}"))
         return Blueprint(table, columns_sql, (), (), (), (), ())
 
     def for_bare_shards(self) -> Blueprint:
-        """Return this declared blueprint with the local keys and the indexes moved from its statements to its table."""
+        """Return this table definition with its unique keys and indexes moved from the DDL to the catalog entry.
+
+        The shards' DuckDB tables then have none. The definition must come from `declared_blueprint`.
+        """
         table, columns_sql = with_bare_shards(self.table, self.columns_sql)
         for name, is_unique, definition, comment in self.indexes:
             table = with_catalog_index(table, name, definition, comment, is_local_key=is_unique)
@@ -101,12 +104,15 @@ class Blueprint:
 
     @classmethod
     def unpacked(cls, values: tuple[Any, ...]) -> Blueprint:
-        """Rebuild a blueprint from the output of `packed`."""
+        """Rebuild a complete table definition from a tuple of serialized values."""
         return cls(table_from_json(values[0]), *values[1:])
 
 
 def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
-    """Return the blueprint of a table as its shards store it. Raises errors.Error."""
+    """Read a table's definition from its first shard: columns, constraints, indexes and comments.
+
+    Raises errors.Error.
+    """
     text = text_of(connection, table)
     if text is None:
         raise InternalError(f'table "{table.name}" is in the catalog but is missing on its first shard')
@@ -125,9 +131,10 @@ def blueprint_of(connection: duck.Connection, table: Table) -> Blueprint:
 
 
 def declared_blueprint(connection: duck.Connection, table: Table) -> Blueprint:
-    """Return the blueprint of a table as it was declared, which every release can read. Raises errors.Error.
+    """Return a table's definition as the user declared it, in a form that every release can read.
 
-    Its statements have the local keys and the indexes, and call sequences as the user did.
+    Its DDL includes the per-shard keys and the indexes that only the catalog stores, and calls sequences as the user
+    did. Raises errors.Error.
     """
     stored = blueprint_of(connection, table)
     columns_sql = from_groups(at_gateway(declared_text(connection, table, stored.columns_sql)))

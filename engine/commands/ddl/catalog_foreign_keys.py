@@ -44,9 +44,10 @@ def with_declared_keys(
     keys: Sequence[Sequence[str]],
     clauses: Iterable[ForeignKeyClause],
 ) -> tuple[Table, str]:
-    """Return a new table with its global and foreign keys, and its column list without them. Raises errors.Error.
+    """Move a new table's foreign and cross-shard unique keys from its column list into its catalog entry.
 
-    `columns_sql` and `clauses` come from `without_keys`. `keys` holds the columns of all its unique constraints.
+    Return the entry and the remaining SQL. `columns_sql` and `clauses` come from `without_keys`. `keys` holds the
+    columns of all its unique constraints. Raises errors.Error.
     """
     columns_sql, unique = without_unique_keys(columns_sql, partial(is_global, table))
     columns_sql = without_timing(columns_sql)

@@ -26,7 +26,10 @@ from .unique_keys import empty_copy
 
 
 def definition_of(gateway: Gateway, table: Table, create: ComposedSql) -> tuple[str, bool]:
-    """Validate a CREATE INDEX on the table's unqualified name. Returns its definition, and whether it is unique."""
+    """Validate a CREATE INDEX on an empty copy of its table, and return (normalized key SQL, is unique).
+
+    The statement must use the table's unqualified name.
+    """
     query = "SELECT sql, is_unique FROM system.main.duckdb_indexes() WHERE database_name = 'temp'"
     with empty_copy(gateway, table) as connection:
         execute(connection, create)
@@ -37,7 +40,10 @@ def definition_of(gateway: Gateway, table: Table, create: ComposedSql) -> tuple[
 def with_catalog_index(
     table: Table, name: str, definition: str, comment: str | None = None, *, is_local_key: bool
 ) -> Table:
-    """Return a table with one more index. Its local key, if it is one, comes last in `unique_keys`."""
+    """Return a table's catalog entry with one more index.
+
+    With `is_local_key`, a unique key that each shard enforces alone is appended to `unique_keys` too.
+    """
     clause = index_clause(definition, significant(definition))
     if clause is None:
         raise InternalError(f'index "{name}" has no column list: {definition}')
@@ -53,9 +59,10 @@ def with_catalog_index(
 
 
 def with_index_for(gateway: Gateway, table: Table, clause: UniqueClause) -> Table:
-    """Return an indexed table with a unique index for a constraint that ALTER TABLE adds. Raises errors.Error.
+    """Return a table's catalog entry with a unique index that implements an ALTER TABLE … ADD UNIQUE.
 
-    A legacy table has no choice (`added_unique.py`), and the groups of a distributed table must all do the same.
+    This is for tables that already have indexes. Those with DuckDB's own indexes have no choice (`added_unique.py`),
+    and the groups of a distributed table must all do the same. Raises errors.Error.
     """
     name = clause.name or default_name(table.name, KeyKind.UNIQUE, clause.columns)
     if table.index(name) or owners_of_index(gateway.instance, gateway.catalog, (table.schema, name)):
@@ -94,7 +101,10 @@ def with_indexes_rebound(gateway: Gateway, table: Table, renamed: tuple[str, str
 def check_local_index(
     gateway: Gateway, connection: duck.Connection, table: Table, key: UniqueKey, shard: int
 ) -> None:
-    """Raise IntegrityError if a shard has a value twice. As in a write, the session's settings do not apply."""
+    """Raise IntegrityError if one shard's rows violate a unique index.
+
+    As in a write, the session's settings do not apply.
+    """
     with at_position(None), settings.overridden(connection, (), settings.deviating(connection)):
         values = bind_unique_key(gateway, table, key, connection).key
         texts = ", ".join(f"CAST(system.main.any_value({part}) AS VARCHAR)" for part in key.parts)

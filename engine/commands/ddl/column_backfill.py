@@ -37,9 +37,10 @@ _CONSTRAINTS = frozenset({"NULL", "NOT", "UNIQUE", "PRIMARY", "CHECK", "REFERENC
 
 
 def backfill_steps(context: Context, statement: Statement) -> Callable[[], Result] | None:
-    """Return a function that runs an ALTER in several steps, or None if it needs none.
+    """Return a function that runs ADD COLUMN or ALTER TYPE with an UPDATE that computes the values, or None.
 
-    The function raises errors.Error.
+    That is needed if shards cannot compute them, as for a sequence, the clock or a volatile expression. The function
+    raises errors.Error.
     """
     alteration = statement.alteration
     table = context.gateway.find_listed(alteration.table or ("",))

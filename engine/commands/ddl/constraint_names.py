@@ -16,7 +16,7 @@ from ...storage import duck
 
 
 def stored_names(names: Iterable[str]) -> tuple[str, ...]:
-    """Return the names as the catalog stores them: an empty tuple if all are empty."""
+    """Return constraint names as the catalog stores them: as a tuple, which is empty if all are unnamed."""
     found = tuple(names)
     return found if any(found) else ()
 
@@ -39,7 +39,10 @@ def names_after(
 
 
 def with_keys_in_place(gateway: Gateway, connection: duck.Connection, table: Table) -> Table:
-    """Return a table whose local keys keep their order among the CHECK constraints that an uncommitted DROP left."""
+    """Return a table with its unique keys' positions among its CHECK constraints updated after a DROP.
+
+    This preserves the declared order of constraints. `connection` must see the uncommitted DROP.
+    """
     if not any(declared.checks_before for _, declared in local_constraints(table)):
         return table
     left = {one.text for one in constraints_of(connection, table)}

@@ -30,7 +30,7 @@ from .triggers import define_trigger, following_triggers
 
 
 def check(context: Context, statement: Statement, parameters: Parameters) -> None:
-    """Raise those errors of CREATE TABLE and ALTER TABLE that the catalog shows, before writers are locked out."""
+    """Validate CREATE TABLE or ALTER TABLE without running it, so that it fails before writers are locked out."""
     with all_committed(context):
         if statement.kind is StatementKind.CREATE_TABLE:
             check_create(context.gateway, context.connections, statement.text, parameters)

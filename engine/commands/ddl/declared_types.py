@@ -68,7 +68,10 @@ def declared_enums(gateway: Gateway, sql: str) -> dict[str, tuple[tuple[str, str
 
 
 def origin_comment(query: str) -> str:
-    """Return a comment from which `copied_columns` recovers a query that has been replaced with its rows."""
+    """Return an SQL comment that encodes the source query of a CREATE TABLE AS whose rows are sent separately.
+
+    `copied_columns` decodes it, to preserve the declared column types.
+    """
     return f"/* duckraft rows of {query.encode().hex()} */"
 
 

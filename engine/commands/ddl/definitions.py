@@ -153,7 +153,7 @@ def locked_for_ddl(
 
 @contextmanager
 def _notifying_snapshots(gateway: Gateway, scope: DdlScope) -> Iterator[None]:
-    """Notify the open snapshots of what the block changes, before its locks are released."""
+    """After the enclosed DDL, tell the open snapshots which tables it has changed, before its locks are released."""
     before, has_succeeded = gateway.catalog, False
     try:
         yield

@@ -14,7 +14,10 @@ from ...parser.statement import Statement
 
 
 def alter_in_groups(context: Context, table: Table, sql: str) -> None:
-    """Apply DDL in the groups of a distributed table, through `GroupDdl.alter`."""
+    """Apply DDL to a distributed table in all its replication groups or in none, and update the catalog.
+
+    Raises MovedError if the table has only just become distributed.
+    """
     if context.group_ddl is None:  # The table became distributed while the statement waited for its lock.
         raise MovedError
     context.group_ddl.alter(table, sql)
@@ -55,7 +58,7 @@ def staging_name(table: Table) -> str:
 
 
 def without_distributed_table(catalog: Catalog, one: DistributedTable) -> Catalog:
-    """Return the catalog without a distributed table, and with strays that make its groups drop it."""
+    """Return the catalog without a distributed table, and with its tables in the groups listed for dropping."""
     names = [one.table.name] if one.change is None else [one.table.name, staging_name(one.table)]
     left = {Stray(group, one.table.schema, name) for group in one.groups for name in names}
     return catalog.without_grouped(one).with_strays(catalog.strays | left)

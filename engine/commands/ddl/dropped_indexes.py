@@ -22,7 +22,10 @@ log = logging.getLogger("duckraft.recovery")
 
 
 def drop_everywhere(gateway: Gateway, indexes: Iterable[ExpressionIndex]) -> None:
-    """Drop indexes that a shard has lost on all shards of their tables. Raises errors.Error."""
+    """Drop on all shards the indexes that one shard had to drop during WAL replay, and log a warning for each.
+
+    Raises errors.Error.
+    """
     connections = SessionConnections(gateway.instance, gateway.transactions)
     try:
         for index in {(one.schema, one.name): one for one in indexes}.values():

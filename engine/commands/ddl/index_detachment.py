@@ -93,7 +93,7 @@ def change_indexed(
 
 
 def _explained(error: Error) -> Error:
-    """Add a hint about foreign keys, which are the only remaining cause of such an error."""
+    """Return an ALTER TABLE's error, with a hint to drop the foreign keys if they have caused it."""
     if error.sqlstate == _HAS_DEPENDENTS:
         error.hint = "DuckDB cannot alter a table that other tables reference. Drop their foreign keys first."
     elif error.sqlstate == "23503":

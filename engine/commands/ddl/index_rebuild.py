@@ -34,7 +34,7 @@ _DROPPED = (
 def indexes_renewed(
     gateway: Gateway, connections: SessionConnections, definition: Definition
 ) -> Iterator[None]:
-    """Rebuild the affected indexes around a block that creates or replaces `definition`.
+    """Rebuild or recheck the indexes that use a macro or type, around a block that creates or replaces it.
 
     An index that cannot be rebuilt is dropped, and errors.Error is raised. The caller holds the write lock.
     """
@@ -48,7 +48,7 @@ def indexes_renewed(
 def _rebuilt(
     gateway: Gateway, connections: SessionConnections, tables: Sequence[Table], definition: Definition
 ) -> Iterator[None]:
-    """Drop the indexes of legacy tables before the block, and create them again after it."""
+    """Drop these tables' DuckDB indexes on all shards before the block, and create them again after it."""
     dropping: dict[int, list[ComposedSql]] = {}
     making: dict[int, list[ComposedSql]] = {}
     for table in tables:
@@ -72,7 +72,10 @@ def _rebuilt(
 
 @contextmanager
 def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition) -> Iterator[None]:
-    """Drop the unique indexes of the catalog that the block's definition breaks, and raise the reason after it."""
+    """Drop the unique indexes that a redefined macro or type would violate, run the block, and then raise why.
+
+    Nothing is raised if all of them still hold.
+    """
     catalog, failure = gateway.catalog, None
     for table in tables:
         for key in _local_indexes(table):
@@ -93,7 +96,10 @@ def _verified(gateway: Gateway, tables: Sequence[Table], definition: Definition)
 
 
 def _violation(gateway: Gateway, table: Table, key: UniqueKey, definition: Definition) -> Error | None:
-    """Return why a unique index would not hold with a new definition. Raises errors.Error if that is invalid."""
+    """Try out a new macro or type definition, and return the error with which a unique index fails, or None.
+
+    Raises errors.Error if the definition itself is invalid.
+    """
     gateway.transactions.show()
     with gateway.internal_connection(about_rows=False) as connection:
         duck.begin(connection)  # Closing the connection rolls back.

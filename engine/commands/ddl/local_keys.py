@@ -17,8 +17,9 @@ from .constraint_names import stored_names
 
 
 def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
-    """Move the keys of a valid column list, which must all be local, into the table. Returns both.
+    """Move primary and unique keys from a CREATE TABLE column list into the catalog entry; return entry and SQL.
 
+    The shards' DuckDB tables then have no keys. The list must be valid, and each shard able to enforce its keys alone.
     The table's `constraint_names` are those of the list, before and after.
     """
     bare_sql, clauses = without_unique_keys(columns_sql, lambda _: True)
@@ -52,7 +53,10 @@ def with_bare_shards(table: Table, columns_sql: str) -> tuple[Table, str]:
 def local_key(
     table: Table, clause: UniqueClause, place: LocalDeclaration, required: Collection[str]
 ) -> UniqueKey:
-    """Return a clause's key. `required` holds the case-folded names of the columns that are NOT NULL without it."""
+    """Build the catalog entry of a PRIMARY KEY or UNIQUE clause that each shard can enforce alone.
+
+    `required` holds the case-folded names of the columns that are NOT NULL without it.
+    """
     kind, columns = KeyKind.PRIMARY if clause.is_primary else KeyKind.UNIQUE, spelled(table, clause.columns)
     implied = tuple(
         at for at, name in enumerate(columns) if clause.is_primary and name.lower() not in required
@@ -75,7 +79,7 @@ def with_name(key: UniqueKey, name: str) -> UniqueKey:
 
 
 def with_default_names(table: Table) -> Table:
-    """Return a table whose unnamed local keys are called after its current name and columns."""
+    """Return a table whose unnamed per-shard unique keys have default names from its current name and columns."""
     keys = (
         replace(key, name=default_name(table.name, key.kind, key.columns))
         if key.declaration and not key.declaration.is_named
@@ -86,5 +90,8 @@ def with_default_names(table: Table) -> Table:
 
 
 def without_local_keys(table: Table) -> Table:
-    """Return a table as the catalog has it when DuckDB or the replication groups have its local keys and indexes."""
+    """Return a table's catalog entry without its indexes and the unique keys that each shard enforces alone.
+
+    The catalog has this form when DuckDB or the replication groups store them.
+    """
     return replace(table, unique_keys=table.declared_global_keys, indexes=(), has_bare_shards=False)

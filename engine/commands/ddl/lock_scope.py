@@ -135,7 +135,7 @@ def _of_called(gateway: Gateway, statement: Statement, name: Name) -> DdlScope:
 
 
 def _owners(gateway: Gateway, index: Name) -> set[Key]:
-    """Return the table that has an index, if one does."""
+    """Return a set with the catalog key of the table that has the named index, or an empty set."""
     schema, name = key_of(gateway, index)
     with gateway.internal_connection(about_rows=False) as connection:
         owners = {table.key for table in owners_of_index(connection, gateway.catalog, (schema, name))}

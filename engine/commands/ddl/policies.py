@@ -47,7 +47,10 @@ _UNSUPPORTED = {
 
 
 def translated(context: Context, statement: Statement) -> Statement:
-    """Apply the client's dialect and search path to the conditions of a policy, on the client's own node."""
+    """Return CREATE or ALTER POLICY with its conditions translated from the client's dialect and search path.
+
+    This runs on the client's own node.
+    """
     parsed = statement.policy
     catch_up(context)
     pieces = [(one.offset or 0, one.text) for one in (parsed.using, parsed.check) if one is not None]
@@ -140,7 +143,7 @@ def _find(context: Context, name: tuple[str, ...]) -> Object:
 
 
 def _check_kind(context: Context, relation: Object, *, is_for_views: bool) -> None:
-    """Raise ProgrammingError unless a relation is a plain view if `is_for_views`, or else one with rows."""
+    """Raise ProgrammingError unless a relation is a table or materialized view; with `is_for_views`, a view."""
     catalog, key = context.gateway.catalog, relation[1:]
     has_rows = (
         catalog.listed_table(*key) is not None or catalog.options.get(key, TableOptions()).is_incremental

@@ -28,9 +28,10 @@ log = logging.getLogger("duckraft.recovery")
 
 
 def recover(gateway: Gateway, directory: DataDirectory, *, loads_prepared: bool = True) -> None:
-    """Attach the shards, finish interrupted work, and create the gateway's objects. Raises errors.Error.
+    """Recover a database at startup: attach the shards, replay the WAL, settle interrupted DDL, create views.
 
-    `loads_prepared` is False for a restart of DuckDB, through which prepared transactions keep their locks.
+    `loads_prepared` is False for a restart of DuckDB, through which prepared transactions keep their locks. Raises
+    errors.Error.
     """
     attach_shards(gateway, directory)
     dropped = gateway.transactions.recover(gateway.instance)

@@ -126,7 +126,7 @@ def _check_format(context: Context, before: Access, after: Access) -> None:
 
 
 def _check_built_in(before: Access, after: Access) -> None:
-    """Refuse a change of the built-in role itself."""
+    """Raise ProgrammingError if a statement has altered, renamed or dropped the built-in backup role."""
     name = BACKUP_ROLE.name
     if after.find(name) != BACKUP_ROLE and (before.find(name) or after.find(name)):
         raise ProgrammingError(
@@ -195,7 +195,10 @@ class _Change:
         self.who = who
 
     def after(self, context: Context, statement: AccessStatement) -> Access:
-        """Return the roles and grants that result from a statement. Raises ProgrammingError."""
+        """Authorize a role or privilege statement, and return the resulting roles and grants.
+
+        Raises ProgrammingError.
+        """
         match statement:
             case CreateRole():
                 self.access = self.access.with_built_in(statement.in_roles)

@@ -61,7 +61,10 @@ def may_be_from_old_versions(gateway: Gateway, table: Table, error: Error) -> bo
 
 
 def rewrite(gateway: Gateway, table: Table) -> bool:
-    """Replace each shard of a table, which must have no writers, with a copy. Return False if that is not possible."""
+    """Replace each shard of a table with a copy without old row versions, and return whether that worked.
+
+    The table must have no writers.
+    """
     with suppress(Error):  # The original DDL error is more useful.
         with gateway.internal_connection() as connection:
             if table.key in linked_tables(connection):

@@ -113,7 +113,10 @@ def with_owner_renamed(catalog: Catalog, table: Table, renamed: Table) -> Catalo
 
 
 def dependents_of(gateway: Gateway, sequence: Sequence, among: Iterable[Table] | None = None) -> list[Table]:
-    """Return the tables that own a sequence or use it in a default. Searching local ones needs the write lock."""
+    """Return the tables that own a sequence or use it in a default.
+
+    Searching tables that are not distributed needs the write lock.
+    """
     return [
         table
         for table in (gateway.catalog.listed_tables() if among is None else among)

@@ -69,7 +69,10 @@ def shape_of(connections: SessionConnections, create: CreateTable, parameters: P
 
 
 def _with_keys(shape: Shape, columns_sql: str) -> Shape:
-    """Add the unique keys of a valid column list. `duckdb_constraints()` would visit every table of every shard."""
+    """Return a new table's description with the primary and unique keys parsed from its column list.
+
+    `duckdb_constraints()` would visit every table of every shard.
+    """
     names = {column.name.lower(): column.name for column in shape.columns}
     for item in items_of(significant(columns_sql)):
         for clause in unique_keys_in(item):

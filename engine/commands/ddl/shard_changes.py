@@ -98,7 +98,10 @@ def _make(
 
 
 def redo(gateway: Gateway) -> None:
-    """Apply the pending change to the shards that lack it. Raises errors.Error."""
+    """Finish interrupted DDL: run the catalog's pending statements on the shards that lack them.
+
+    A standby only concludes or reverts the catalog change. Raises errors.Error.
+    """
     pending = gateway.catalog.pending
     if pending is None:
         return
@@ -124,9 +127,9 @@ def redo(gateway: Gateway) -> None:
 
 
 def settled_in_standby(gateway: Gateway, recorded: Catalog) -> Catalog:
-    """Return a standby's catalog with its pending change concluded if the shards have it, or else reverted.
+    """Return a standby's catalog after interrupted DDL: the new one if all shards have the DDL, or else the old.
 
-    Rerunning the change could fill a column with values that differ from the source's. Raises errors.Error.
+    Rerunning the DDL could fill a column with values that differ from the source's. Raises errors.Error.
     """
     source, pending = recorded.standby, recorded.pending
     if source is None or pending is None:

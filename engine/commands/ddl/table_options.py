@@ -72,7 +72,11 @@ def set_options(context: Context, table: Table, alteration: Alteration) -> None:
 
 
 def _check_rollup(context: Context, table: Table, options: TableOptions) -> None:
-    """Refuse a rollup unless the client owns the expiring table, whose job will run its query and may fail by it."""
+    """Validate the options of a rollup table, which aggregates another table's expired rows.
+
+    The client must own that table, whose TTL job will run the rollup's queries and may fail by them, and must be
+    allowed to run these queries.
+    """
     check_upgraded(context.gateway, "create", "rollup tables")
     with at_position(None):
         keys = streamed_keys(options.rollup_of)
@@ -177,7 +181,7 @@ def check_keeps_ttl_column(catalog: Catalog, table: Table, changed: str | None) 
 
 
 def _parse(alteration: Alteration, names: Sequence[str]) -> dict[str, str]:
-    """Return the new option values by name, with "" for those that are reset."""
+    """Parse ALTER … SET (…) or RESET (…), and return the option values by name, with "" for those reset."""
     usage = f"ALTER … {{SET (option = 'value', …) | RESET (option, …)}}, with the options {', '.join(names)}"
     words = Words(alteration.text, usage)
     words.index = alteration.arguments_at

@@ -53,10 +53,10 @@ class Rebuilt:
     gone: str | None = None
 
     def statements(self, schema: str, name: str) -> list[str]:
-        """Return the statements that rebuild the existing table. `schema` is quoted and includes its database.
+        """Return the SQL that copies a table's rows aside, recreates it with this definition, and refills it.
 
-        The rows are staged, not the new table: after a rename, tables referenced by DuckDB's own foreign keys would
-        keep looking for its original name.
+        `schema` is quoted and includes its database. The rows are staged, not the new table: after a rename, tables
+        referenced by DuckDB's own foreign keys would keep looking for its original name.
         """
         table, aside = f"{schema}.{quote_identifier(name)}", f"{schema}.{_ASIDE}"
         names = ", ".join(map(quote_identifier, self.values))
@@ -86,7 +86,10 @@ def is_refused(error: Error) -> bool:
 
 
 def rebuilt(gateway: Gateway, table: Table, alteration: Alteration) -> Rebuilt | None:
-    """Return the table that an ALTER TABLE produces, or None if a rebuild cannot implement the statement."""
+    """Return the columns, constraints and fill expressions for running an ALTER TABLE by recreating the table.
+
+    Return None if a rebuild cannot implement the statement.
+    """
     if alteration.is_field or volatile_call(alteration.item or alteration.expression) is not None:
         return None
     with gateway.internal_connection() as connection:

@@ -94,7 +94,7 @@ def create_table(
 
 
 def check_create(gateway: Gateway, connections: SessionConnections, sql: str, parameters: Parameters) -> None:
-    """Raise the errors in the columns and constraints of a CREATE TABLE. The caller holds the write lock."""
+    """Validate a CREATE TABLE's columns and constraints without running it. The caller holds the write lock."""
     with numbered_from(sql):
         text, declared = as_duckdb(number_parameters(sql))
         create = parse_create_table(text)
@@ -117,9 +117,10 @@ def plan_table(
     declared: Mapping[str, str],
     placed: Callable[[ShardClause, Shape], ShardClause] = lambda clause, _: clause,
 ) -> tuple[Creation, Table]:
-    """Validate a CREATE TABLE, and return it without its global and foreign keys, and the table for the catalog.
+    """Validate a CREATE TABLE, and return the statement for the shards and the new table's catalog entry.
 
-    `declared` is passed to `with_declared`. `placed` adapts the sharding clause to replication groups.
+    Foreign and cross-shard unique keys move from the statement to the entry. `declared` is passed to `with_declared`.
+    `placed` adapts the sharding clause to replication groups.
     """
     gateway, connections = creation.gateway, creation.connections
     if (replaced := gateway.find_listed(creation.create.name)) is not None:
@@ -229,7 +230,7 @@ def drop_tables(
 def finish_drop(
     gateway: Gateway, before: Catalog, tables: Sequence[Table], owned: Sequence[SequenceOfCatalog]
 ) -> None:
-    """Remove from the gateway and the local shards what `without_tables` has removed from the catalog."""
+    """Remove dropped tables' views, owned sequences and shard data here, once the catalog records the DROP."""
     for sequence in owned:
         gateway.sequences.hide(sequence)
     for table in tables:
@@ -242,7 +243,10 @@ def finish_drop(
 
 
 def without_tables(catalog: Catalog, tables: Sequence[Table]) -> tuple[Catalog, list[SequenceOfCatalog]]:
-    """Return the catalog with `tables` marked DROPPING or stray, and the owned sequences removed from it."""
+    """Return the catalog with `tables` marked for dropping, and the list of sequences that they owned.
+
+    These sequences, and the foreign keys to the tables, are removed from the catalog.
+    """
     keys = {table.key for table in tables}
     owned = [sequence for sequence in catalog.sequences if sequence.owner in keys]
     for sequence in owned:
@@ -283,12 +287,12 @@ def _drop_from_shards(gateway: Gateway, table: Table) -> None:
 
 
 def replacement(gateway: Gateway, existing: Table) -> Table | None:
-    """Return the READY table that is about to replace a DROPPING one, or None."""
+    """Return the finished table that CREATE OR REPLACE has built under a temporary name for this one, or None."""
     return gateway.catalog.table(existing.schema, existing.name + REPLACEMENT)
 
 
 def finish_replacement(gateway: Gateway, existing: Table, aside: Table) -> Table:
-    """Rename a replacement to the old table's name on each shard, and return it under that name.
+    """Finish CREATE OR REPLACE: drop the old table, rename the new one on shards and catalog, and return it.
 
     This can resume after a crash: a shard that no longer has the temporary name is already done.
     """
@@ -344,7 +348,10 @@ def _replace(creation: Creation, existing: Table, table: Table) -> Result:
 
 
 def _replace_distributed(creation: Creation, existing: DistributedTable, table: Table) -> Result:
-    """Replace a distributed table with a local one. No shard has its name, so one catalog change swaps them."""
+    """Run CREATE OR REPLACE that replaces a distributed table with a non-distributed one.
+
+    No shard has its name, so one catalog change swaps them.
+    """
     gateway = creation.gateway
     gateway.catalogs.publish(gateway.catalog.with_table(table))
     try:

@@ -113,7 +113,10 @@ def _validated(gateway: Gateway, definition: Definition) -> Definition:
 
 
 def _bare(gateway: Gateway, sql: str) -> str:
-    """Blank out this database's name where it qualifies another, since the schema-only copy's name differs."""
+    """Return a trigger's SQL with this database's name blanked out of qualified names.
+
+    The trigger is validated in a schema-only copy of the database, whose name differs.
+    """
     lexemes = significant(sql)
     for at, lexeme in enumerate(lexemes[1:], 1):
         is_first = lexeme.identifier.lower() == HOME and lexemes[at - 1].text != "."

@@ -34,12 +34,12 @@ def belongs_in_catalog(table: Table, clause: UniqueClause) -> bool:
 
 
 def is_global(table: Table, clause: UniqueClause) -> bool:
-    """Return whether no shard could enforce a constraint alone."""
+    """Return whether a unique constraint needs cross-shard checks: it is deferrable or lacks the shard key."""
     return clause.deferrable or not table.colocates(clause.columns)
 
 
 def is_global_index(table: Table, clause: IndexClause) -> bool:
-    """Return whether no shard could enforce a unique index alone."""
+    """Return whether a unique index needs cross-shard checks: it is partial or lacks the shard key."""
     return bool(clause.condition) or not table.colocates(clause.columns)
 
 
@@ -66,13 +66,13 @@ def with_constraints(
 
 
 def check_constraint(gateway: Gateway, table: Table, kind: KeyKind, columns: Sequence[str]) -> None:
-    """Raise DuckDB's error if it would refuse such a key."""
+    """Try a primary or unique key on an empty copy of a table, and raise DuckDB's error if it is refused."""
     with empty_copy(gateway, table, f", {kind} ({', '.join(map(quote_identifier, columns))})"):
         pass
 
 
 def key_of_index(gateway: Gateway, table: Table, name: str, clause: IndexClause) -> UniqueKey:
-    """Validate a unique index and return its key. Raises errors.Error."""
+    """Validate a cross-shard or partial unique index, and return its catalog entry. Raises errors.Error."""
     for text in (*clause.parts, clause.condition):
         _check_deterministic(gateway, table, text)
     check_index(gateway, table, clause)

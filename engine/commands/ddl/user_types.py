@@ -31,7 +31,7 @@ class _TypeCache:
         self._known: tuple[int, _Types] = (-1, {})
 
     def types(self) -> _Types:
-        """Return the types of the current catalog."""
+        """Return the SQL of each user-defined type by (schema, name), cached for each catalog version."""
         catalog, (version, types) = self._gateway.catalog, self._known
         if version != catalog.version:
             types = {one.key[1:]: type_body(one.sql) for one in catalog.definitions if one.kind == "TYPE"}

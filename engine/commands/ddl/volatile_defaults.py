@@ -36,9 +36,10 @@ class FilledColumn:
     identity: Identity
 
     def operation(self, connection: duck.Connection, shard: int, settings: Settings) -> Operation | None:
-        """Return the UPDATE that sets a shard's rows to their current values, or None if there are no rows.
+        """Return a WAL operation that UPDATEs a non-deterministically filled column to its values on one shard.
 
-        `connection` must be inside the transaction that has filled the column. Raises errors.Error.
+        Return None if the shard has no rows. `connection` must be inside the transaction that has filled the column.
+        Raises errors.Error.
         """
         target, column = shard_table(self.table, shard), quote_identifier(self.name)
         given = [f"{quote_identifier(name)} AS {old_name(name)}" for name in self.identity.names]

@@ -44,7 +44,7 @@ class EnumChange:
         return [column for column in table.columns if self._affects(table, column)]
 
     def _affects(self, table: Table, column: Column) -> bool:
-        """Return whether the change affects a column.
+        """Return whether a column has the enum type that is being altered. Raises ProgrammingError if uncertain.
 
         Older columns, and those declared by labels, record no type name.
         """
@@ -74,10 +74,10 @@ class EnumChange:
         return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: ""}) != sql
 
     def rewritten(self, sql: str, tables: Sequence[Table], what: str, *, is_value: bool = False) -> str:
-        """Return SQL that means after the change what `sql` means now. Raises ProgrammingError (2BP01).
+        """Return stored SQL updated for an ALTER TYPE, with the type's new name or label, so it keeps its meaning.
 
         The SQL may read `tables`, and belongs to the object `what`. `is_value` means that it computes a value of the
-        type.
+        type. Raises ProgrammingError (2BP01) if the text is ambiguous.
         """
         if isinstance(self.action, RenameType):
             return with_types_replaced(self.gateway, sql, {self.definition.key[1:]: self.name})
@@ -101,9 +101,9 @@ class EnumChange:
     def _uses_of_label(
         self, sql: str, label: str, owners: dict[str, bool], what: str, *, is_value: bool
     ) -> Iterator[tuple[int, int]]:
-        """Yield the spans of the strings that are this label.
+        """Yield the spans of the string literals in SQL that stand for this label of the altered enum.
 
-        `owners` maps column names to whether they have the type.
+        `owners` maps column names to whether they have the type. Raises ProgrammingError for an ambiguous literal.
         """
         lexemes = significant(sql)
         for at, lexeme in enumerate(lexemes):

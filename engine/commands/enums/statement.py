@@ -162,7 +162,10 @@ def _check_table(change: EnumChange, table: Table) -> None:
 
 
 def _definitions(change: EnumChange) -> Iterator[str]:
-    """Yield the DDL that replaces views and macros. Raises ProgrammingError for a trigger or a materialized view."""
+    """Yield the DDL that recreates the views and macros affected by an ALTER TYPE, with their comments.
+
+    Raises ProgrammingError if a trigger or a materialized view is affected.
+    """
     catalog = change.gateway.catalog
 
     def rewritten(sql: str, what: str) -> str:

@@ -25,10 +25,10 @@ from ...types import quote_identifier
 def database_snapshot(
     context: Context, connection: duck.Connection, tables: Iterable[OutlineTable]
 ) -> Iterator[None]:
-    """Make `rows_of` read all tables from one consistent snapshot inside the block. Raises errors.Error.
+    """Make an export read all tables, distributed or not, from one consistent snapshot inside the block.
 
     `connection` must have begun a snapshot and not used it yet. The caller must prevent DDL and, in a transaction
-    block, have locked the distributed tables.
+    block, have locked the distributed tables. Raises errors.Error.
     """
     if context.connections.transactions.explicit is not None or not any(
         context.gateway.find_grouped(table.name) for table in tables

@@ -216,7 +216,7 @@ def _write_rows(
     suffix: str,
     options: tuple[str, str],
 ) -> list[tuple[OutlineTable, int, str]]:
-    """Write the tables' files.
+    """Export each table's rows to a file from one snapshot, and also to `exact.duckdb` if the format is lossy.
 
     Return each table with a bound on its longest CSV row, and the suffix for its statement in `load.sql`.
     """
@@ -261,7 +261,10 @@ def _write_rows(
 
 
 def _longest_row_bytes(context: Context, connection: duck.Connection, table: OutlineTable) -> int:
-    """Return an upper bound on a table's CSV row size, assuming that every character is a quote and is doubled."""
+    """Return an upper bound on a table's CSV row size, or 0 if it has only columns of short types.
+
+    It assumes that every character is a quote and is doubled.
+    """
     sizes = " + ".join(
         f"coalesce(2 * system.main.strlen(CAST({quote_identifier(column.name)} AS VARCHAR)), 0) + 3"
         for column in table.columns

@@ -30,7 +30,7 @@ _ALL_OF_IT = re.compile(r"\s*(?:SELECT\s+\*\s+)?FROM\s*", re.IGNORECASE)
 
 
 def add_notices(context: Context, statement: Statement, parameters: Parameters) -> None:
-    """Add notices about the guesses made for the files that a statement is about to read."""
+    """Send the client notices about what DuckDB must guess in the CSV or JSON files that a statement reads."""
     try:
         found = list(_readings(context, statement.with_text(statement.numbered.text), parameters))
     except Error:

@@ -103,7 +103,7 @@ def import_database(context: Context, command: Statement) -> Result:
 
 
 def _make_trigger(context: Context, text: str) -> None:
-    """Create a trigger from its comment. If it no longer fits its tables, warn instead of failing the import."""
+    """Create a trigger from its JSON-encoded DDL in an export. If it no longer fits its tables, only warn."""
     try:
         sql = json.loads(text)
     except ValueError:
@@ -163,8 +163,8 @@ def run_schema(
 ) -> None:
     """Create the objects of a `schema.sql`, turning duckraft's comments into clauses. Raises errors.Error.
 
-    The tables in `keys_later` are created without their foreign keys. `may_spread` allows local tables to be
-    distributed.
+    The tables in `keys_later` are created without their foreign keys. `may_spread` allows tables to become distributed
+    although they were not.
     """
     waiting = split_script(schema).all_statements()
     while waiting:
@@ -211,7 +211,7 @@ def _define(
 def _clause(context: Context, text: str, *, stays: bool) -> str:
     """Adapt an exported sharding clause: keep its groups if they exist here, or else use the available ones.
 
-    `stays` keeps a local table local.
+    With `stays`, a table that was not distributed remains so.
     """
     groups = _GROUPS.search(text)
     known = () if context.gateway.groups is None else context.gateway.groups.names()

@@ -44,7 +44,10 @@ _WRONG_ENCODING = re.compile(r"not utf-8|invalid unicode|invalid utf-8", re.IGNO
 def reading_files(
     context: Context, statement: Statement, parameters: Parameters
 ) -> Iterator[tuple[Statement, Parameters]]:
-    """Yield a statement and its parameters, rewritten to read clean copies where needed. Raises errors.Error."""
+    """Yield a statement and parameters that read cleaned UTF-8 copies of CSV or JSON files DuckDB would misread.
+
+    The client gets notices about guesses, and errors in the block name the original files. Raises errors.Error.
+    """
     is_copy = statement.kind is StatementKind.COPY_FROM
     files = _Files(context)
     text, parameters = (files.copy if is_copy else files.query)(statement.text, parameters)
@@ -65,7 +68,7 @@ def with_readable_files(context: Context, query: str) -> str:
 
 
 def drop_copies(context: Context) -> None:
-    """Delete the session's file copies. Reads in progress can continue."""
+    """Delete the session's temporary cleaned copies of CSV and JSON input files. Reads in progress can continue."""
     while context.file_copies:
         shutil.rmtree(context.file_copies.pop(), ignore_errors=True)
 
@@ -85,7 +88,8 @@ class _Files:
         drop_copies(context)
 
     def query(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Rewrite a statement that names files in a FROM clause, and return its SQL and parameters."""
+        """Return a statement's SQL and parameters, with irregular CSV or JSON files in FROM replaced by clean copies.
+        """
         text = number_parameters(sql)
         edits: list[tuple[int, int, str]] = []
         for source in file_sources(text):
@@ -116,7 +120,10 @@ class _Files:
         return text, parameters_in(text, parameters) or None
 
     def copy(self, sql: str, parameters: Parameters) -> tuple[str, Parameters]:
-        """Rewrite a COPY … FROM, and return its SQL and parameters."""
+        """Return a COPY … FROM and its parameters as DuckDB can run it, with a clean copy of an irregular file.
+
+        BY NAME and HEADER MATCH are resolved from the file's header.
+        """
         text = number_parameters(sql)
         parts = parse_copy(text)
         if parts is None:
@@ -222,9 +229,9 @@ class _Files:
     def _readable(
         self, names: Sequence[str], options: Mapping[str, str], *, is_json: bool
     ) -> list[str] | None:
-        """Return the paths of clean copies for these files and patterns, or None to use the originals.
+        """Write cleaned UTF-8 copies of input files that DuckDB would misread, and return the paths to read instead.
 
-        Raises errors.Error.
+        Return None to use the originals. Raises errors.Error.
         """
         codec = codec_of(options["encoding"].strip("'")) if "encoding" in options else None
         skips = "skip" in options

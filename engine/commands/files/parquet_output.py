@@ -30,7 +30,10 @@ _NOT_KEPT = r"-\d|\.\d{3}\d*[1-9]|[+-](?:0[1-9]|1\d|00:)"
 def copy_exactly(
     context: Context, sql: str, parameters: Parameters, run: Callable[[str, Parameters], Result]
 ) -> Result:
-    """Run a COPY … TO by passing its SQL, or a lossless replacement, to `run`. Raises errors.Error."""
+    """Run COPY … TO through `run`, writing as text, with a notice, any column whose values Parquet would change.
+
+    Other formats are unaffected. Raises errors.Error.
+    """
     found = parse_copy_to(sql)
     if found is None or not found.is_parquet:
         return run(sql, parameters)

@@ -201,7 +201,10 @@ class AggregateRewriter:
         )
 
     def _quantile(self, call: Node, values: Input, filters: Sequence[str]) -> str | None:
-        """Return the SQL that finds a quantile by running counts, or None if the values have to be repeated."""
+        """Return SQL that computes a quantile from a view's stored (value, count) rows by running totals.
+
+        Return None if that is impossible, so that each value must be repeated by its count.
+        """
         fraction, number = self._fraction(call), _INTERPOLATED.fullmatch(values.type)
         is_continuous = function_name(call) in ("median", "quantile_cont")
         if self._partition is None or not _FRACTION.fullmatch(fraction) or (is_continuous and not number):
@@ -251,7 +254,7 @@ class AggregateRewriter:
         return f"{GROUPS}.{self.windows.setdefault(sql, f'w{len(self.windows)}')}"
 
     def _where(self, condition: Node | None, value: Node) -> Node:
-        """Return a value that is NULL unless a condition holds."""
+        """Return the parsed expression `CASE WHEN condition THEN value END`, or `value` if there is no condition."""
         if condition is None:
             return value
         return self._parser.expression("CASE WHEN a THEN b END") | {
@@ -260,7 +263,7 @@ class AggregateRewriter:
 
 
 def _is_plain(call: Node) -> bool:
-    """Return whether a call has no DISTINCT, no ORDER BY, and no count of extremes to keep."""
+    """Return whether an aggregate call has no DISTINCT, no ORDER BY, and no count as in `max(x, 3)`."""
     return not (
         call["distinct"]
         or call["order_bys"]["orders"]

@@ -48,7 +48,7 @@ OWN_FUNCTIONS = frozenset(
 
 
 def query_of(view: Definition) -> str:
-    """Return the text after AS."""
+    """Return the query of a view: the text after AS in its CREATE VIEW."""
     body = view_body(view.sql)
     return view.sql if body is None else view.sql[body.start : body.end]
 
@@ -56,9 +56,10 @@ def query_of(view: Definition) -> str:
 def analyze(
     gateway: Gateway, view: Definition, settings: Settings, *, is_rollup: bool = False
 ) -> ViewDefinition:
-    """Split a view into its cores and the query over them.
+    """Split an incremental view into the joins and partial aggregates to store, and a query that reads them.
 
-    With `is_rollup`, the view need not exist on this node yet, and a slot may give several rows with one identity.
+    Raises NotSupportedError if it cannot be maintained. With `is_rollup`, the view need not exist on this node yet, and
+    several stored rows may have the same keys.
     """
     with _parser(gateway, settings) as parser:
         inliner, name = (
@@ -86,7 +87,10 @@ def analyze(
 def match(
     gateway: Gateway, query: str, parameters: Parameters, settings: Settings, cores: Sequence[Core]
 ) -> ViewDefinition | None:
-    """Rewrite each grouped SELECT of a query for the first of these cores that answers it. Return None if none does."""
+    """Rewrite a query's grouped SELECTs to read the stored aggregates of existing incremental views.
+
+    Each uses the first of `cores` that answers it. Return None if no SELECT can be rewritten.
+    """
     with _parser(gateway, settings, parameters) as parser:
         inliner = Inliner(gateway, parser, keeps_incremental=True)
         finder = _CoreFinder(gateway, parser, settings)
@@ -122,9 +126,9 @@ class _CoreFinder:
         self._has_unique_rows = has_unique_rows
 
     def store_groups(self, select: Node, is_nested: bool) -> Node | None:
-        """Rewrite an innermost grouped or DISTINCT SELECT of tables to read a new core; return None for others.
+        """Plan stored aggregates for a view's innermost grouped or DISTINCT SELECT, and rewrite it to read them.
 
-        If it cannot have a core, it is refused rather than aggregated on every read.
+        Return None for other SELECTs. One that cannot be stored is refused rather than aggregated on every read.
         """
         below = [*_selects_below(select)]
         if not _reduces(select) or any(map(_reduces, below)) or not any(map(_reads_table, [select, *below])):
@@ -134,7 +138,10 @@ class _CoreFinder:
         )
 
     def store_rows(self, select: Node, is_nested: bool) -> Node | None:
-        """Rewrite a SELECT to read a new core. If it cannot have one, record the reason and return None."""
+        """Plan to store the rows of a view's SELECT, and return it rewritten to read them.
+
+        If they cannot be maintained incrementally, record the reason and return None.
+        """
         try:
             return self._rewrite(
                 select, FlatSelect(self._gateway, self._parser, select, is_nested=is_nested), None
@@ -144,7 +151,10 @@ class _CoreFinder:
             return None
 
     def answer(self, cores: Sequence[Core], select: Node, is_nested: bool) -> Node | None:
-        """Rewrite a SELECT for an existing core, if one has its tables, no other filters, and all that it needs."""
+        """Return a grouped SELECT rewritten to read an existing view's stored aggregates, or None if none fits.
+
+        The view must have the same joins, no filters that the SELECT lacks, and all values that it needs.
+        """
         try:
             flat = (
                 FlatSelect(self._gateway, self._parser, select, is_nested=is_nested)
@@ -164,7 +174,7 @@ class _CoreFinder:
         return None
 
     def verified(self, sql: str, columns: tuple[Column, ...]) -> tuple[Core, ...]:
-        """Return the distinct cores, after checking that the rewritten query has these columns."""
+        """Check that a rewritten query keeps its columns, and return the distinct stored aggregations that it reads."""
         cores = {one.slot: one for one in self.cores}
         if (
             self._parser.describe(filled(sql, {slot: null_row(one.columns) for slot, one in cores.items()}))
@@ -174,7 +184,7 @@ class _CoreFinder:
         return tuple(cores.values())
 
     def _rewrite(self, select: Node, flat: FlatSelect, given: Core | None) -> Node:
-        """Return a SELECT rewritten to read the stored rows of the `given` core or a new one, and record the core."""
+        """Return a SELECT rewritten to read a view's stored aggregation, `given` or a new one, and record that one."""
         builder = CoreBuilder(flat, given, is_utc=self._is_utc)
         rewritten, core = SelectRewriter(select, builder, has_unique_rows=self._has_unique_rows).rewrite(
             self._gateway
@@ -185,7 +195,10 @@ class _CoreFinder:
 
 
 def _with_selects(part: Any, rewrite: Callable[[Node, bool], Node | None], is_nested: bool = False) -> Any:
-    """Copy a tree. Offer each SELECT to a function, from the outside in, and say whether it may see outer columns."""
+    """Return a copy of a parse tree in which `rewrite` may replace each SELECT, from the outside in.
+
+    `rewrite` is also told whether the SELECT may see outer columns, and returns None to keep it.
+    """
     if isinstance(part, list):
         return [_with_selects(one, rewrite, is_nested) for one in part]
     if not isinstance(part, dict):

@@ -61,17 +61,20 @@ class CoreBuilder:
         """These are left to the reader."""
 
     def find_key(self, expression: Node) -> str | None:
-        """Return the key that stores an expression, if any."""
+        """Return the name of the view's stored grouping column that holds an expression, or None."""
         wanted = signature(expression)
         return next((one.name for one in self.keys if one.signature == wanted), None)
 
     def add_key(self, expression: Node) -> None:
-        """Store an expression as a key, unless the core is given."""
+        """Add an expression as a stored grouping column of a new view, unless it is constant or already there.
+
+        This does nothing when matching an existing view.
+        """
         if self._core is None and has_columns(expression) and self.find_key(expression) is None:
             self.keys.append(self._input(f"k{len(self.keys)}", expression))
 
     def over_keys(self, expression: Node) -> Node | None:
-        """Return an expression in terms of the keys, or None if it may differ within a group."""
+        """Rewrite an expression over a view's stored grouping columns; return None if it may vary within a group."""
         inexact = {
             one.signature
             for one in self.keys
@@ -111,7 +114,7 @@ class CoreBuilder:
         return f"s{self._aggregates.index(wanted)}"
 
     def value_set(self, expressions: Sequence[Node]) -> tuple[int, Sequence[Input]]:
-        """Return the part that counts each combination of some values, and its columns."""
+        """Have a view store a count for each combination of these values; return that set's number and columns."""
         for part, inputs in enumerate(self._value_sets, 1):
             if [one.signature for one in inputs] == [*map(signature, expressions)]:
                 return part, inputs
@@ -123,7 +126,10 @@ class CoreBuilder:
         return len(self._value_sets), self._value_sets[-1]
 
     def finish(self, gateway: Gateway, *, is_grouped: bool) -> Core:
-        """Return the core with all that was asked for."""
+        """Return the definition of what a view stores: the joins, filters, keys and aggregates collected so far.
+
+        When matching an existing view, return its definition unchanged.
+        """
         if self._core is not None:
             return self._core
         select, joins = self.select, [*self.select.left_joins.values()]
@@ -159,12 +165,15 @@ class CoreBuilder:
         )
 
     def _check_may_add(self) -> None:
-        """Raise NotSupportedError if the builder matches an existing core, which cannot store more values."""
+        """Raise NotSupportedError if a query is being matched to an existing view, which cannot store more values."""
         if self._core is not None:
             raise refusal("a value that it does not store")
 
     def _input(self, name: str, expression: Node) -> Input:
-        """Register an expression as a named input of a new core, and return it. Refuse one that cannot be stored."""
+        """Register an expression that a new view groups or aggregates, and return it with its name, type and SQL.
+
+        Raises NotSupportedError if it cannot be stored.
+        """
         self._check_may_add()
         if found := obstacle(expression):
             raise refusal(f"{found} in GROUP BY or inside an aggregate")
@@ -174,7 +183,10 @@ class CoreBuilder:
         )
 
     def _add_bounds(self) -> None:
-        """Store the range of a time by which rows are grouped. With it, zone maps find the rows of a dirty group."""
+        """Have a view also store each group's min and max of the first date or timestamp column in its keys.
+
+        With them, zone maps find the rows of a group that must be recomputed.
+        """
         for node in filter(is_column, nodes([self._expressions[one.name] for one in self.keys])):
             if _TIME.fullmatch(self.select.type_of(node)):
                 time = self.argument(node)
@@ -188,13 +200,16 @@ class CoreBuilder:
         return all_of([*map(self.select.parser.sql, conditions)])
 
     def _join_of(self, condition: Node) -> str | None:
-        """Return the table whose inner join takes a condition, or None if it belongs in WHERE."""
+        """Return the alias of the table in whose inner join's ON clause a condition belongs, or None for WHERE."""
         used = {one["column_names"][0] for one in nodes(condition) if is_column(one)}
         aliases = [alias for alias in self.select.tables if alias in used]
         return aliases[-1] if aliases[1:] and aliases[-1] not in self.select.left_joins else None
 
     def _sources(self, gateway: Gateway) -> Iterator[Source]:
-        """Yield each table that a core joins, with its used columns and join condition, if it can be captured."""
+        """Yield each base table of an incremental view's SELECT, with its used columns and join condition.
+
+        Raises NotSupportedError if a table's changes cannot be captured.
+        """
         select = self.select
         every = nodes([*self._expressions.values(), self._conditions, *select.left_joins.values()])
         used = {

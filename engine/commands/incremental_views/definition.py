@@ -49,11 +49,14 @@ class Aggregate:
 
     @property
     def is_invertible(self) -> bool:
-        """Return whether a row can be subtracted again. A floating-point sum would keep the rounding errors."""
+        """Return whether a stored aggregate can absorb a deleted row without recomputing its group.
+
+        A floating-point sum cannot, since it would keep the rounding errors.
+        """
         return self.is_bound or self.function == "count" or (self.function == "sum" and self.type != "DOUBLE")
 
     def merged(self, column: str) -> str:
-        """Return the aggregate call that combines stored values."""
+        """Return the SQL aggregate call that combines a column of stored partial aggregates, such as sum for counts."""
         if self.function == "state":
             return f"combine_aggr({column.join(self.restore)})"
         return f"{'sum' if self.function == 'count' else self.function}({column})"
@@ -92,23 +95,23 @@ class Core:
 
     @property
     def slot(self) -> str:
-        """Return the unguessable placeholder that stands for the core's rows in a rewritten query."""
+        """Return the unguessable placeholder name that stands for a view's stored rows in a rewritten query."""
         return _SLOT_PREFIX + digest(self)
 
     @property
     def values(self) -> list[Input]:
-        """Return the inputs of all value sets: the expressions whose distinct values the core counts."""
+        """Return the expressions for whose distinct values a view stores counts, as for median or DISTINCT."""
         return [one for value_set in self.value_sets for one in value_set]
 
     @property
     def identity(self) -> list[Column]:
-        """Return the columns that identify a stored row: the keys, `part` and the counted values."""
+        """Return the columns that identify a view's stored row: grouping keys, row kind and counted values."""
         keys, values = ([Column(one.name, one.type) for one in inputs] for inputs in (self.keys, self.values))
         return [*keys, Column("part", "INTEGER"), *values]
 
     @property
     def columns(self) -> list[Column]:
-        """Return all columns of the stored rows: their identity, the row count `n` and the aggregates."""
+        """Return all columns of a view's stored rows: keys, row kind, counted values, row count and aggregates."""
         aggregates = (Column(f"s{at}", one.type) for at, one in enumerate(self.aggregates))
         return [*self.identity, Column("n", "BIGINT"), *aggregates]
 
@@ -119,7 +122,7 @@ class Core:
 
     @property
     def has_states(self) -> bool:
-        """Return whether the core stores aggregate states, whose layout depends on DuckDB's version."""
+        """Return whether a view stores DuckDB's aggregate states, whose layout depends on DuckDB's version."""
         return any(one.function == "state" for one in self.aggregates)
 
 
@@ -135,7 +138,7 @@ class ViewDefinition:
     """This maps the folded name of each column that shows a key of the first core unchanged to that key."""
 
     def state_sort_key(self, key: SortKey) -> SortKey:
-        """Translate the view's sort key for its first core, as far as DDL has left its columns usable."""
+        """Translate an incremental view's sort key to the columns of its stored rows, keeping the usable prefix."""
         stored: dict[str, SortColumn] = {}
         for one in key:
             name = self.key_names.get(one.name.lower(), "")
@@ -144,7 +147,7 @@ class ViewDefinition:
 
 
 def filled(sql: str, queries: Mapping[str, str]) -> str:
-    """Return the SQL with each core's placeholder replaced by its query, in parentheses."""
+    """Return SQL with each placeholder for a view's stored rows replaced by the given query, in parentheses."""
     for slot, query in queries.items():
         sql = sql.replace(slot, f"({query})")
     return sql

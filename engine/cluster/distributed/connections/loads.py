@@ -31,7 +31,7 @@ _PART_BYTES = 2 << 20
 
 
 def send_ahead(sessions: GroupSessions, groups: Sequence[str], batches: Iterable[pa.RecordBatch]) -> None:
-    """Send rows for the next statement that reads them. The groups spool them. Raises errors.Error."""
+    """Send Arrow batches to groups, which spool them as the input of a later statement. Raises errors.Error."""
     with _receiving(sessions, groups) as receivers:
         for part in _parts(batches):
             _send(receivers, part)
@@ -43,7 +43,10 @@ def load(
     request: Execute,
     batches: Iterable[pa.RecordBatch],
 ) -> int:
-    """Run a statement on the same rows in each group, and return one group's row count. Raises errors.Error."""
+    """Send Arrow batches to each group, run a write on them there, and return one group's row count.
+
+    Raises errors.Error.
+    """
     rest, sent_bytes = _parts(batches), 0
     with _receiving(sessions, groups) as receivers:
         for part in rest:

@@ -117,8 +117,10 @@ def read_from_replica(
 
 
 def begin_at(sessions: GroupSessions, group: str, node_sessions: GroupSessions) -> GroupSessions:
-    """Take a snapshot of a group in `node_sessions`, and redirect the reads of `sessions` to it. Raises
-    errors.Error."""
+    """Begin a snapshot on one node of a group, redirect the group's reads to it, and return its sessions.
+
+    Raises errors.Error.
+    """
     begin = Begin(Isolation.REPEATABLE_READ.value)
     complete(node_sessions.submit(group, Execute("HOLD SNAPSHOT", hints=Hint.PLANNED), begin=begin))
     sessions.read_by[group] = node_sessions

@@ -46,7 +46,7 @@ _BUSY_S, _AGAIN_S = 5.0, 0.002
 
 
 def drive_blocking(steps: Generator[Asked, Any, Answered], asking: Callable[[Asked], object]) -> Answered:
-    """Run a protocol to its end in this thread and return its result. `asking` performs each step."""
+    """Run a generator of protocol steps in this thread, answering each by `asking`, and return its result."""
 
     def ask_here(wanted: Asked) -> Task[object]:
         yield BLOCKING
@@ -130,7 +130,7 @@ def _end(sessions: GroupSessions, group: str, request: node_requests.EndPrepared
 
 
 def _is_decided(sessions: GroupSessions, group: str, name: str) -> bool | None:
-    """Return whether the recorded decision is to commit, or None if there is no decision."""
+    """Return whether a group has recorded a two-phase commit as committed, or None if it is undecided."""
     found = sessions.execute(
         group, "SELECT is_committed FROM group_decisions WHERE id = ?", [name]
     ).fetchall()

@@ -104,9 +104,10 @@ class DistributedDdl:
         )
 
     def _current_tables(self) -> list[DistributedTable]:
-        """Finish pending changes and return the affected tables.
+        """Finish interrupted schema changes, and return the distributed tables that the DDL affects now.
 
-        Raises MovedError if concurrent DDL has changed which groups or fences the statement needs.
+        Raises MovedError if concurrent DDL has changed which groups the statement needs, or whether it must block
+        writers.
         """
         schema_changes.finish_all(self._gateway, self._sessions)
         tables = affected_tables(self._context, self._statement)

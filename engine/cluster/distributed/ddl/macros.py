@@ -49,7 +49,7 @@ def share_macros(context: Context, groups: Iterable[str], sql: str) -> None:
 
 
 def _drop_stale(gateway: Gateway, sessions: GroupSessions, group: str) -> None:
-    """Drop the copies that shadow built-in functions although their macros are gone."""
+    """Drop a group's copies of macros that the catalog no longer has and that shadow built-in functions."""
     for schema, name in sessions.execute(group, _COPIES, is_harmless=True).fetchall():
         is_gone = all(
             one.key != ("MACRO", schema.lower(), name.lower()) for one in gateway.catalog.definitions
@@ -69,7 +69,7 @@ def tables_calling(catalog: Catalog, name: str) -> list[DistributedTable]:
 
 
 def check_macro(name: str, sql: str) -> None:
-    """Raise NotSupportedError for a macro that groups cannot have."""
+    """Raise NotSupportedError if a macro uses a sequence or a table, so that groups cannot evaluate it."""
     if any(one.sort in (ReferenceKind.SEQUENCE, ReferenceKind.RELATION) for one in references_in(sql).names):
         raise NotSupportedError(
             f'a distributed table cannot call macro "{name}", which uses a sequence or a table',
@@ -83,16 +83,17 @@ def macro_change(schema: str, name: str) -> DistributedDdl:
 
 
 def is_macro_change(change: DistributedDdl) -> bool:
-    """Return whether `change` was created by `macro_change`."""
+    """Return whether a table's pending schema change replaces or drops a macro in its groups."""
     return change.sql.startswith(_DROP)
 
 
 def update_macro(
     gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl
 ) -> Error | None:
-    """Apply a `macro_change` in the groups of a table. This is idempotent. Raises errors.Error.
+    """Replace or drop a macro in a table's groups to match the catalog, and end the table's pending change.
 
-    A group drops the indexes that it cannot rebuild. The other groups then drop them too, and its error is returned.
+    A group drops the indexes that it cannot rebuild. The other groups then drop them too, and its error is returned
+    instead of None. This is idempotent. Raises errors.Error.
     """
     schema, name = map(str.lower, name_of_target(change.sql) or ())
     groups, macros, failure = sorted(set(one.groups)), _macros(gateway.catalog, {name}), None

@@ -44,7 +44,7 @@ _LITTLE_BYTES, _LITTLE_MS = 1 << 20, 60_000
 
 
 def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
-    """Return the groups that will store a new table, or none if it is local. Raises errors.Error."""
+    """Return the groups that will store a new table, or () if it is not distributed. Raises errors.Error."""
     clause = made.clause
     places = sum(map(bool, (clause.groups, clause.nodes, clause.on_all_nodes)))
     if places > 1:
@@ -70,7 +70,10 @@ def groups_for(context: Context, made: CreateTable) -> tuple[str, ...]:
 
 
 def named_groups(context: Context, clause: ShardClause) -> tuple[str, ...]:
-    """Return the groups that an ON clause selects. Raises errors.Error."""
+    """Return the replication groups that ON GROUPS or ON NODES selects, or () for ON ALL NODES.
+
+    A group may be created for a named node that has none. Raises errors.Error.
+    """
     if clause.on_all_nodes:
         return ()
     return _existing_groups(context, clause) if clause.groups else _of_nodes(context, clause)

@@ -29,7 +29,10 @@ def renaming(table: Table) -> DistributedDdl:
 
 
 def finish_replacement(gateway: Gateway, sessions: GroupSessions, one: DistributedTable) -> None:
-    """Swap in the new table in the remaining groups. The caller holds the write lock. Raises errors.Error."""
+    """Finish CREATE OR REPLACE: in each group, drop the old table and rename the new one, if not yet done.
+
+    The catalog is then updated. The caller holds the write lock. Raises errors.Error.
+    """
     table = one.table
     target = ".".join(map(quote_identifier, (table.schema, table.name)))
     sessions.planned.forget()  # The statement may have read the table that it replaces.

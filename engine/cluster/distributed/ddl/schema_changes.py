@@ -96,10 +96,10 @@ def _inverse(table: Table, sql: str) -> str:
 
 
 def wait_until_applied(context: Context, tables: list[DistributedTable]) -> list[DistributedTable]:
-    """Wait until `tables` have no pending changes and this node's views are current, and return their new versions.
+    """Wait until distributed tables have no pending schema change, and return their current catalog entries.
 
-    A schema change waits for the transactions that have written to its groups. These continue with the old schema if
-    the change is compatible with it. Raises OperationalError on a timeout.
+    This node's views must be current too. A schema change waits for the transactions that have written to its groups.
+    These continue with the old schema if the change is compatible with it. Raises errors.Error on a timeout.
     """
     gateway, sessions = context.gateway, context.group_sessions
     has_locks = sessions is not None and bool(sessions.changed)
@@ -152,7 +152,7 @@ def finish(context: Context) -> None:
 
 
 def finish_all(gateway: Gateway, sessions: GroupSessions) -> None:
-    """Finish any interrupted schema changes. The caller holds the write lock."""
+    """Finish interrupted schema changes, and drop leftover tables in groups. The caller holds the write lock."""
     if gateway.catalog.strays:
         sweep(gateway, sessions)
     for key in list(gateway.catalog.grouped):
@@ -208,7 +208,7 @@ def _apply(sessions: GroupSessions, group: str, one: DistributedTable, sql: str,
 
 
 def _undo(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, change: DistributedDdl) -> None:
-    """Undo a change in the groups that have applied it."""
+    """Run a schema change's inverse in the groups that have applied it, and clear it from the catalog."""
     for group in sorted(set(one.groups)):
         try:
             if _has_changed(sessions, group, one):
@@ -231,9 +231,10 @@ def _has_changed(sessions: GroupSessions, group: str, one: DistributedTable) -> 
 
 
 def _comparable(sql: str) -> tuple[str, ...]:
-    """Return the lexemes of a statement without a table's keys, which legacy and bare shards may write differently.
+    """Return the tokens of DDL for comparison, without the primary and unique keys of a CREATE TABLE.
 
-    DDL that changes nothing but these keys runs in a transaction, and is never left pending.
+    The text of keys depends on whether DuckDB or duckraft enforces them. DDL that changes nothing but these keys runs
+    in a transaction, and is never left pending.
     """
     if sql.startswith("CREATE TABLE"):
         start = columns_at(sql)

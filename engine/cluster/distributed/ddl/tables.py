@@ -154,7 +154,10 @@ def _create(context: Context, creation: Creation, table: Table, groups: tuple[st
 def _build(
     context: Context, one: DistributedTable, definition: str, made: CreateTable, parameters: Parameters
 ) -> int | None:
-    """Create and fill a table in the groups, then publish it. `definition` is the DDL after the table's name."""
+    """Create and fill a table in the groups, add it to the catalog, and return its query's row count, if any.
+
+    `definition` is the DDL after the table's name.
+    """
     gateway, sessions, table = context.gateway, sessions_of(context), one.table
     replaces = table.key in gateway.catalog.grouped
     there = replace(table, name=staging_name(table)) if replaces else table
@@ -216,7 +219,10 @@ def _fill(context: Context, one: DistributedTable, made: CreateTable, parameters
 
 
 def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, made: set[Stray]) -> None:
-    """Add a table to the catalog, replacing any other of its name, and remove `made` from the strays."""
+    """Make a new distributed table visible in the catalog, and drop any table that it replaces.
+
+    `made` holds its tables in the groups, which are taken off the list of leftovers to drop.
+    """
     catalog, table = gateway.catalog, one.table
     here, over_groups = catalog.table(table.schema, table.name), catalog.grouped.get(table.key)
     if here is not None:
@@ -240,7 +246,10 @@ def _publish(gateway: Gateway, sessions: GroupSessions, one: DistributedTable, m
 
 
 def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
-    """Drop the groups' stray tables. Unreachable groups are left for a later sweep."""
+    """Drop in the groups the tables left over from a DROP or a failed CREATE, as listed in the catalog.
+
+    Unreachable groups are left for a later sweep.
+    """
     sessions.planned.forget()  # The statement may have read what it drops.
     left = set(gateway.catalog.strays)
     for stray in sorted(left, key=lambda one: (one.group, one.schema, one.name)):
@@ -263,7 +272,7 @@ def sweep(gateway: Gateway, sessions: GroupSessions) -> None:
 
 
 def _in_parts(groups: tuple[str, ...], clause: ShardClause, shape: Shape) -> ShardClause:
-    """Return the clause that divides the rows into parts for `groups`."""
+    """Return a sharding clause with `groups` filled in, and the number of partitions to spread over them."""
     if clause.kind in ("range", "directory", "reference") or clause.colocate_with is not None:
         return replace(clause, groups=groups, shards=None)
     is_hashed = clause.kind in ("hash", "consistent hash") or (clause.kind is None and shape.primary_key)

@@ -80,7 +80,10 @@ def read_by_query(context: Context, query: str) -> list[DistributedTable]:
 
 
 def scans_in(context: Context, text: str) -> list[tuple[DistributedTable, bool]]:
-    """Return each scan's distributed table and whether it uses `numbered_view`. A computed name matches any table."""
+    """Return (table, whether `rowid` is read) for each reference to a distributed table in SQL text.
+
+    A computed table name matches every distributed table.
+    """
     used = references_in(text)
     names = [one.name for one in used.names if one.sort is ReferenceKind.RELATION]
     scans = [(one, name[-1].startswith(ROWS_PREFIX)) for name in names if (one := find(context, name))]

@@ -17,7 +17,10 @@ from .group_plans import known_group
 
 
 def data_versions(context: Context, statement: Statement, parameters: Parameters) -> Hashable | None:
-    """Return a value that stays the same only while the query's answer does, or None if a group cannot tell."""
+    """Fetch the data version of each group that a query reads, by which cached results are validated.
+
+    Return None if the query reads no distributed table, or a group cannot report its version.
+    """
     if not (tables := distributed_tables_of(context, statement)):
         return None
     routed = known_group(context, tables, statement.text, parameters)

@@ -57,7 +57,7 @@ class GroupPlan:
     forms: FragmentSchemas
 
     def group_of(self, place: int) -> str:
-        """Return the group that reads a placement, or "" for the local database.
+        """Return the replication group for a plan's shard number, or "" for the coordinator's own database.
 
         Reference tables are read by the first group, whose session is most likely to be open.
         """
@@ -65,7 +65,7 @@ class GroupPlan:
 
     @property
     def hints(self) -> Hint:
-        """Return the hints to send with a fragment whose schema is known."""
+        """Return the flags that tell a group that a fragment is already planned, bound, or has only plain types."""
         if not self.plan.is_bound:
             return Hint.PLANNED
         is_plain = all(are_plain(form.columns) for form in list(self.forms.values()))
@@ -90,7 +90,10 @@ def plan_distributed(
     *,
     is_explained: bool = False,
 ) -> GroupPlan:
-    """Plan a query on `tables`. `is_explained` requests all estimates and hints. Raises errors.Error."""
+    """Return the plan of a query on distributed tables, with each replication group as one shard.
+
+    `is_explained` requests all estimates and hints. Raises errors.Error.
+    """
     planned = _plan(context, sessions, tables, sql, parameters, is_explained=is_explained)
     if _exports_states(planned) and _has_several_duckdb_versions(context.gateway):
         reason = "aggregate states cannot be exchanged while nodes run different versions of DuckDB"
@@ -251,7 +254,7 @@ def _group_plan(context: Context, sessions: GroupSessions, plan: Plan, groups: S
 
 
 def _is_here(groups: Sequence[str], table: Table) -> bool:
-    """Return whether a planned table is local."""
+    """Return whether a plan's table is stored in the coordinator's own database, and is not distributed."""
     return table.placements == (len(groups),)
 
 

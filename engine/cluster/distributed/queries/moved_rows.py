@@ -70,7 +70,7 @@ class MovedRows:
         self._left: list[tuple[str, str]] = []
 
     def text(self, fragment: Fragment, shard: int) -> str:
-        """Return the SQL that a group runs for a fragment. Call `bring` first."""
+        """Return the SQL that a group runs for a plan fragment, whose inputs `bring` must have delivered."""
         is_narrowed = self._planned.plan.is_bound and bool(self._group(fragment, shard))
 
         def name_of(table: Table) -> str:
@@ -90,7 +90,10 @@ class MovedRows:
 
     @contextmanager
     def profiled(self, group: str, hints: Hint, run: FragmentRun | None) -> Iterator[Hint]:
-        """Yield the hints for a fragment that a group runs inside the block, and then ask what it has scanned."""
+        """Yield request flags that profile a fragment for EXPLAIN ANALYZE, and then fetch its scan statistics.
+
+        If `run` is None or the plan is not bound, `hints` are yielded unchanged and nothing is fetched.
+        """
         if run is None or not self._planned.plan.is_bound:
             yield hints
             return
@@ -104,7 +107,10 @@ class MovedRows:
         return self._planned.group_of(fragment.place(shard))
 
     def _move(self, move: Move, readers: dict[int, str]) -> None:
-        """Run one exchange. `readers` maps the destination shards to their groups."""
+        """Shuffle, broadcast or materialize a fragment's rows into a temporary table in each destination group.
+
+        `readers` maps the destination shards to their groups.
+        """
         form = self._form(move.source)
         columns = form.columns
         # Equal exchanges get the same name, so that the groups can reuse cached plans.
@@ -198,7 +204,7 @@ class MovedRows:
         run_in_parallel(take, list(readers))
 
     def _send(self, move: Move, making: str, readers: dict[int, str]) -> None:
-        """Send rows of local tables to the groups, as the session's connection sees them."""
+        """Run a fragment on non-distributed tables here, and send its rows to temporary tables in the groups."""
         sessions = {shard: self._sessions.exchange_session(group) for shard, group in readers.items()}
         for session in sessions.values():
             session.hand_in(None)
@@ -228,7 +234,10 @@ class MovedRows:
 
 
 def stand_in(fragment: Fragment) -> str:
-    """Return local SQL with a fragment's columns, and also its rows if they are stored locally."""
+    """Return a query that the coordinator can bind to find the columns of a plan fragment.
+
+    It also gives the fragment's rows if they are stored on the coordinator.
+    """
     return fragment.row_type or fragment.sql(_name, lambda move: f"({stand_in(move.source)})")
 
 

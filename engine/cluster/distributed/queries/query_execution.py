@@ -90,7 +90,7 @@ class GroupReads:
     def look(
         self, connections: SessionConnections, numbers: Collection[int], *, moves: bool
     ) -> dict[int, duck.Connection]:
-        """Take no local snapshots: the groups have their own, and any connection knows the tables' columns."""
+        """Return an empty mapping of snapshot connections, since the groups take their own snapshots."""
         del connections, numbers, moves
         return {}
 
@@ -105,11 +105,14 @@ class GroupReads:
         self._moved.bring(fragment)
 
     def stand_in(self, fragment: Fragment) -> str:
-        """Return local SQL that has the columns of a fragment."""
+        """Return a query that the coordinator can bind to find the columns of a plan fragment."""
         return stand_in(fragment)
 
     def lanes(self, shards: Sequence[int], place: Callable[[int], int]) -> list[list[int]]:
-        """Return one lane for each group, since a group stores all its parts of a table as one table."""
+        """Return the lists of shards to scan in parallel: one list, with a single shard, for each group.
+
+        A group stores all its parts of a table as one table.
+        """
         return [[shard] for shard in {place(shard): shard for shard in shards}.values()]
 
     def node_of(self, shard: int) -> str:

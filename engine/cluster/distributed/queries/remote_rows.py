@@ -67,7 +67,11 @@ if TYPE_CHECKING:
 
 
 def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
-    """Return whether `text` reads rows that a write to `target` cannot get from the gateway connection."""
+    """Return whether SQL reads rows that must be fetched before a write can use them on this node.
+
+    These are rows of distributed tables. If `target` is distributed, other tables count too, on a replica or after the
+    transaction has written here.
+    """
     if read_by_query(context, text):
         return True
     if target is None or not target.is_distributed:
@@ -77,7 +81,7 @@ def is_remote(context: Context, text: str, target: Table | None = None) -> bool:
 
 
 def needs_rows(context: Context, statement: Statement, target: Table | None) -> bool:
-    """Return whether DML reads remote rows that `localized` must fetch before it can run."""
+    """Return whether DML reads rows of other nodes that must be fetched to the coordinator before it runs."""
     if not context.gateway.catalog.grouped or statement.kind in (
         StatementKind.TRUNCATE,
         StatementKind.COPY_FROM,
@@ -109,7 +113,7 @@ def run_within(context: Context, sql: str, parameters: Parameters, wants: WantsA
 
 @contextmanager
 def fetched(context: Context, query: str, parameters: Parameters) -> Iterator[str]:
-    """Run a query, and yield SQL by which the gateway connection can read its rows once.
+    """Run a distributed query, buffer its rows, and yield a SELECT that reads them once in this node's DuckDB.
 
     `parameters` are those of the whole statement. Raises errors.Error.
     """
@@ -209,7 +213,10 @@ class _Rewrite:
         self._target = target
 
     def numbered(self, text: str) -> str:
-        """Make a subquery of each distributed table whose `rowid` is used: a copy has numbers of its own."""
+        """Return SQL in which each distributed table whose `rowid` is used is a subquery that selects it.
+
+        A fetched copy of the table would have row ids of its own.
+        """
         if "rowid" not in text.lower():
             return text
         context, placed = self._context, self._context.gateway.placed

@@ -84,7 +84,7 @@ class GroupStatistics(Samples):
         return self._sizes(table, shard)[1]
 
     def _sizes(self, table: Table, shard: int) -> tuple[int, int]:
-        """Return the estimated (rows, bytes) of a table in one group, or in total if the table is local."""
+        """Return the estimated (rows, bytes) of a table in one group, or in total if it is not distributed."""
         place = 0 if table.is_reference else table.placements[shard]
         if place == len(self._groups):
             here = self._gateway.catalog.tables[table.key]

@@ -112,10 +112,11 @@ def _ask(context: Context, sessions: GroupSessions, wanted: StepRequest) -> Task
 def settle_group(
     sessions: GroupSessions, group: str, older_than_s: float = 10.0, orphans: Collection[str] = ()
 ) -> int:
-    """Resolve the abandoned prepared transactions of a group or HOME, and return their number. Raises errors.Error.
+    """Commit or roll back a group's abandoned prepared transactions, as decided, and return their number.
 
     A transaction counts as abandoned after `older_than_s`. If that aborts it while its coordinator is alive, the
     coordinator gets an error. `orphans` are resolved regardless of age, since the sessions that prepared them are gone.
+    `group` may be the metadata group. Raises errors.Error.
     """
     count, parts = 0, {name for name in orphans if name.startswith(PREFIX)}
     for name in sorted(parts.union(_prepared(sessions, group, older_than_s))):

@@ -84,7 +84,10 @@ def _read_together(
     *,
     is_large: bool,
 ) -> None:
-    """Take one consistent snapshot across `groups` and `snapshotters`. Raises errors.Error."""
+    """Take one consistent snapshot across groups for a query, using replicas if the query is large.
+
+    At `weak` consistency, an unreachable node leads to separate snapshots and a warning. Raises errors.Error.
+    """
     wanted = [*snapshotters, *groups]
     for group, node in replicas.choose_round_robin(context, lent, groups).items() if is_large else ():
         # The replica catches up before commits are paused, and once more during the pause.
@@ -191,7 +194,10 @@ class _SnapshotDriver:
         self._began_s = time.monotonic()
 
     def run(self, groups: Callable[[], Collection[str]]) -> Collection[str]:
-        """Take a snapshot of `groups()` and return them, waiting out failovers and checkpoints. Raises errors.Error."""
+        """Take one consistent snapshot across groups, and return their names. Raises errors.Error.
+
+        It retries during failovers and checkpoints, calling `groups` again for each attempt.
+        """
         while True:
             found = groups()
             try:
@@ -231,7 +237,10 @@ class _SnapshotDriver:
         return prepared
 
     def _pause_ms(self, hold: PauseCommits) -> int:
-        """Return the limit on a group's pause. Only a slow group's pause must outlast the slow groups' answers."""
+        """Return for how many milliseconds a group may pause commits for a snapshot: 0 at first, more per retry.
+
+        Only a slow group's pause must outlast the slow groups' answers.
+        """
         if not hold.attempt:
             return 0
         slow_s = sum(self._slow_s.values()) if hold.group in self._slow_s else 0.0
@@ -343,7 +352,7 @@ def _forward_privileges(context: Context, sessions: GroupSessions, transaction: 
 
 
 def no_snapshot_error(group: str) -> SerializationError:
-    """Return the error for a REPEATABLE READ transaction that has no snapshot of a group or of HOME."""
+    """Return the serialization error for a group that was unreachable when the transaction took its snapshot."""
     name = "the primary" if group == HOME else f"group {quote_identifier(group)}"
     return SerializationError(
         f"{name} was unreachable when the transaction began",

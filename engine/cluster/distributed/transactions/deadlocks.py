@@ -55,7 +55,10 @@ class SessionWaits:
 
 
 def end_deadlocks(context: Context) -> int:
-    """Abort this node's sessions that are the youngest in a cycle, and return their number. Raises errors.Error."""
+    """Break deadlocks across groups by aborting each cycle's youngest session, if it is on this node.
+
+    Return the number of aborted sessions. Raises errors.Error.
+    """
     gateway, now = context.gateway, time.time()
     here = None if gateway.cluster is None else gateway.cluster.node
     # DDL has a transaction, too.
@@ -131,7 +134,7 @@ def _primary(gateway: Gateway) -> str | None:
 
 
 def _session_label(gateway: Gateway, node: str | None, session: str, application: str) -> str:
-    """Return the label of a metadata group session, or of the originating session if it is a forwarded one."""
+    """Return a session's `node/session` name in the wait-for graph; for a forwarded one, that of its origin."""
     given = None if gateway.cluster is None else _LABEL.match(application)
     return label(node, session) if given is None else given[0]
 

@@ -55,7 +55,7 @@ _OWN_TEXTS = (
 
 
 def local_tables_in(context: Context, sql: str) -> list[Table]:
-    """Return the local tables that `sql` may read, also through the session's views and macros."""
+    """Return the non-distributed tables that `sql` may read, also through the session's views and macros."""
     catalog = context.gateway.catalog
     if catalog.tables and (context.temporaries or context.has_own_macros):
         own = duck.rows(context.connections.gateway, _OWN_TEXTS, [context.has_own_macros])
@@ -72,11 +72,11 @@ def read_with_local_tables(
     *,
     is_over_views: bool,
 ) -> Result:
-    """Start a query that reads both `groups` and local data. Raises errors.Error.
+    """Start a query on one snapshot of both distributed and non-distributed tables, and return its result.
 
     `start` starts the query on the sessions from `consistent_snapshots.read_sessions`, with substitutes for subqueries
     in its text. It must give the sessions back and end the gateway's snapshot. `is_over_views` is passed to
-    `GroupSessions.lend`.
+    `GroupSessions.lend`. Raises errors.Error.
     """
     transactions, tables = context.connections.transactions, local_tables_in(context, sql)
     transaction = transactions.explicit
@@ -108,13 +108,16 @@ def read_with_local_tables(
 
 
 def _take_snapshot(context: Context) -> None:
-    """Take a snapshot of the latest commits on the gateway connection."""
+    """Wait until this node has caught up, and begin a snapshot of its shards on the session's connection."""
     wait_for_rows(context)
     context.connections.snapshots.begin_together(list(context.gateway.transactions.stores))
 
 
 def _enter(context: Context, transaction: Transaction, tables: Sequence[Table], sql: str) -> None:
-    """Make a transaction's writes to local tables readable, and take its read locks. Raises errors.Error."""
+    """Make a transaction's writes to non-distributed tables readable, and take a query's read locks on them.
+
+    Raises errors.Error.
+    """
     transactions, cluster = context.connections.transactions, context.gateway.cluster
     if HOME in (transaction.left_out or ()):
         raise consistent_snapshots.no_snapshot_error(HOME)
@@ -141,9 +144,10 @@ def _rowid_scans(tables: Sequence[Table], sql: str) -> dict[str, Table]:
 def _own_snapshot(
     context: Context, fetches: bool, has_statement_snapshots: bool
 ) -> Iterator[tuple[PrimarySession | None, Callable[[], object] | None]]:
-    """Yield the session to fetch local tables from and a function that takes their snapshot; either may be None.
+    """Yield a session on the primary to fetch non-distributed tables from, and a function to snapshot them.
 
-    If the block fails, so does the transaction, and its end or ROLLBACK TO releases the snapshot.
+    The session is None if they are read on this node, and the function if the transaction has its snapshot already. If
+    the block fails, so does the transaction, and its end or ROLLBACK TO releases the snapshot.
     """
     if fetches and context.at_primary.transaction is None:
         if not has_statement_snapshots:  # A read-only transaction has its snapshot on this replica alone.
@@ -170,7 +174,10 @@ def _read_own(
     sql: str,
     start: _Start,
 ) -> Result:
-    """Run a query to its end over temporary copies: of the primary's tables, or of the shards that were written."""
+    """Run a query that must see the transaction's writes to non-distributed tables; return its buffered result.
+
+    It reads temporary copies: of the tables on `primary` if that is given, or else of the shards written here.
+    """
     transactions, tables = context.connections.transactions, local_tables_in(context, sql)
     scans = _rowid_scans(tables, sql).items()
     with ExitStack() as copies:

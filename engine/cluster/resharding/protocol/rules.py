@@ -51,26 +51,38 @@ _PIECES_PER_COMPARISON = 8
 
 
 def claim(move: Move) -> Steps[None]:
-    """Begin an attempt: each site records its epoch, lifts fences and tracks writes. Raises errors.Error."""
+    """Yield the steps that begin a resharding attempt: each group unblocks writes and starts tracking them.
+
+    Each also records the attempt's epoch, to reject older ones. Raises errors.Error.
+    """
     yield from _ask_all(Claim, (HOME, *move.groups))
 
 
 def catch_up(move: Move) -> Steps[None]:
-    """Bring the shadows up to date with everything written before the claim. Raises errors.Error."""
+    """Yield the steps that compare whole tables with their resharded copies, and copy the rows that differ.
+
+    This covers all writes from before the attempt began tracking them. Raises errors.Error.
+    """
     written = yield from _take(move)
     yield from _repair(move, {family: keys for family, keys in written.items() if keys is not None})
     yield from _repair(move, dict.fromkeys(range(move.families)))
 
 
 def follow(move: Move) -> Steps[float]:
-    """Copy the latest writes, and return their number of keys, or infinity if unknown. Raises errors.Error."""
+    """Yield the steps that copy recently written rows to the new shards, and return their number of keys.
+
+    The number is infinity if the keys are unknown. Raises errors.Error.
+    """
     written = yield from _take(move)
     yield from _repair(move, written)
     return _size(written)
 
 
 def switch(move: Move) -> Steps[None]:
-    """Follow writes until the backlog is small or stops shrinking, then fence and decide. Raises errors.Error."""
+    """Yield the steps that copy recent writes until few remain, then block writes and commit the cutover.
+
+    The cutover is also tried once the backlog stops shrinking, and is retried until it succeeds. Raises errors.Error.
+    """
     surprises = 0
     while True:
         before, size = inf, (yield from follow(move))
@@ -88,13 +100,19 @@ def switch(move: Move) -> Steps[None]:
 
 
 def finish(groups: Sequence[str]) -> Steps[None]:
-    """Swap in the shadows at all sites and open the new layout. After an errors.Error, the caller must retry."""
+    """Yield the steps that swap in the resharded tables in all groups, and let statements use them.
+
+    After an errors.Error, the caller must retry.
+    """
     yield from _ask_all(Swap, (HOME, *groups))
     yield Conclude()
 
 
 def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
-    """Fence all sites, decide and return None. On failure, lift the fences and return the keys still to copy."""
+    """Yield the steps that block writes everywhere, copy the last writes and commit the cutover; return None.
+
+    If writes cannot be blocked, or more than `most_keys` keys remain, unblock them and return the keys still to copy.
+    """
     fenced: list[str] = []
     written: Written = {}
     is_ready = False
@@ -120,7 +138,10 @@ def _decide(move: Move, most_keys: float) -> Steps[Written | None]:
 
 
 def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
-    """Send a step to every site even if one fails, so that the others do not stay fenced. Raises errors.Error."""
+    """Yield a step for every group, even if one fails, and then raise the first errors.Error.
+
+    Writes thus do not stay blocked in the other groups.
+    """
     failure = None
     for site in sites:
         try:
@@ -132,7 +153,10 @@ def _ask_all(ask: Callable[[str], Ask], sites: Sequence[str]) -> Steps[None]:
 
 
 def _take(move: Move) -> Steps[Written]:
-    """Collect from all sources the keys written since the last call, by family. None means any key."""
+    """Collect from all source groups the shard keys written since the last call, per set of linked tables.
+
+    None in place of the keys means that any row may have changed.
+    """
     written: dict[int, frozenset[Hashable] | None] = {}
     for site in move.sources:
         reported: Written = yield Take(site)
@@ -143,14 +167,14 @@ def _take(move: Move) -> Steps[Written]:
 
 
 def _size(written: Written) -> float:
-    """Return the total number of written keys, or infinity if those of any family are unknown."""
+    """Return the total number of written shard keys, or infinity if those of any table are unknown."""
     return sum(inf if keys is None else len(keys) for keys in written.values())
 
 
 def _repair(move: Move, written: Written) -> Steps[None]:
-    """Copy the current rows of written keys to the shadows.
+    """Yield the steps that copy the current rows of recently written shard keys to the resharded tables.
 
-    Where the keys are unknown or have too many rows, digests are compared to find the rows to copy.
+    Where the keys are unknown or have too many rows, checksums are compared to find the rows to copy.
     """
     for family, keys in written.items():
         if keys is None:
@@ -164,7 +188,7 @@ def _repair(move: Move, written: Written) -> Steps[None]:
 
 
 def _compare(move: Move, scope: Scope) -> Steps[None]:
-    """Compare a scope's digests in tables and shadows, and copy again the rows that differ, and few others."""
+    """Yield the steps that compare selected rows with their resharded copies by checksum, and recopy on mismatch."""
     buckets: Mapping[int, int] = yield Compare(scope, move.bits)
     if sum(buckets.values()) <= move.piece_rows:
         yield from _replace_buckets(move, replace(scope, bits=move.bits), buckets)
@@ -175,13 +199,16 @@ def _compare(move: Move, scope: Scope) -> Steps[None]:
 
 
 def _replace_buckets(move: Move, scope: Scope, buckets: Mapping[int, int]) -> Steps[None]:
-    """Copy the rows of these hash buckets to the shadows, in batches of about one piece."""
+    """Yield the steps that copy the rows of these hash buckets to the resharded tables, in bounded batches."""
     for some in _bucket_batches(buckets, move.piece_rows):
         yield from _replace(move, replace(scope, hashes=some), None)
 
 
 def _replace(move: Move, scope: Scope, most_rows: int | None) -> Steps[bool]:
-    """Copy a scope's rows to the shadows. Return False, without writing, if a site has more than `most_rows`."""
+    """Yield the steps that read selected rows from all sources and replace their resharded copies.
+
+    Return False, without writing, if a source has more than `most_rows`; otherwise True.
+    """
     pieces: list[Any] = []
     for site in move.sources:
         read = yield Read(site, scope, most_rows)

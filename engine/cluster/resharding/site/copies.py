@@ -80,10 +80,10 @@ class Copies:
         self._check = check
 
     def fill(self, number: int, shards: Sequence[int], at: Cursor, rows: int) -> tuple[Cursor, list[Piece]]:
-        """Read up to `rows` rows from `shards`, starting at `at`, and return the next cursor and the pieces.
+        """Read the next rows of a resharding backfill; return the new cursor and the rows, batched by destination.
 
-        Small shards are combined, since the cost depends mostly on the number of destination files. A checkpoint may
-        renumber rows, in which case some are missed.
+        Up to `rows` rows are read, starting at `at`. Small shards are combined, since the cost depends mostly on the
+        number of destination files. A checkpoint may renumber rows, in which case some are missed.
         """
         leg, (part, row, end) = self._route.legs[number], at
         has_numbers = all(column.name.lower() != "rowid" for column in leg.table.columns)
@@ -107,7 +107,10 @@ class Copies:
         return Cursor(part, row, end), pieces
 
     def read(self, scope: Scope, most_rows: int | None) -> list[Piece] | None:
-        """Return the rows of a scope that must move, or None if there are more than `most_rows` (`steps.Read`)."""
+        """Read the rows with given keys or hashes that resharding moves, and return them batched by destination.
+
+        Return None if there are more than `most_rows` (`steps.Read`).
+        """
         pieces: list[Piece] = []
         limit = "" if most_rows is None else f" LIMIT {most_rows + 1}"
         with self._reading() as connection:
@@ -124,7 +127,7 @@ class Copies:
         return None if most_rows is not None and sum(one.rows for one in pieces) > most_rows else pieces
 
     def digests(self, scope: Scope, bits: int, *, of_shadows: bool) -> list[bytes]:
-        """Return Arrow streams of (bucket, rows, digest) for the rows that must move, or for those in the shadows."""
+        """Return Arrow streams of (hash bucket, row count, checksum) for the rows to move, or for their copies."""
         selects = []
         for number in self._route.families[scope.family]:
             leg = self._route.legs[number]
@@ -143,7 +146,10 @@ class Copies:
             return [one.data for one in rows_of(connection, query, ())]
 
     def write(self, scope: Scope | None, pieces: Sequence[Piece]) -> None:
-        """Replace a scope's rows with `pieces`, or append them if `scope` is None. Their cells are shard numbers."""
+        """Insert batches of moved rows into the shadow tables, first deleting the rows that `scope` selects, if any.
+
+        Each batch's `cell` is a shard number of this database.
+        """
         legs = () if scope is None else self._route.families[scope.family]
         if scope is not None and len(legs) == 1:
             self._commit(self._deletes(legs[0], scope), pieces)
@@ -169,14 +175,17 @@ class Copies:
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {where} AND {self._route.travels_sql(leg)}"
 
     def _shadow_rows_sql(self, leg: Leg, scope: Scope) -> str:
-        """Return FROM and WHERE for a scope's rows in a shadow, with the number of their file."""
+        """Return FROM and WHERE for selected rows in all shard files of a shadow table, with each file's number."""
         selects = (
             f"SELECT {_listed(leg)}, {file} AS {SHARD} FROM {_on(file, leg)}" for file in self._files.values()
         )
         return f"FROM ({' UNION ALL '.join(selects)}) WHERE {leg.within(scope)}"
 
     def _pieces(self, connection: duck.Connection, number: int, rows: str) -> list[Piece]:
-        """Read `rows` (from `_moving_rows_sql`) into pieces. Raises errors.Error for a row that cannot move."""
+        """Query the rows that resharding moves, and return them serialized, in batches by destination shard.
+
+        `rows` comes from `_moving_rows_sql`. Raises errors.Error for a row that cannot move.
+        """
         leg = self._route.legs[number]
         query = f"SELECT {_listed(leg)}, {self._route.cell_sql(leg)} AS {SHARD} {rows}"
         pieces: list[Piece] = []
@@ -196,7 +205,7 @@ class Copies:
         ]
 
     def _deletes(self, number: int, scope: Scope) -> list[tuple[int, Operation]]:
-        """Return the DELETEs that remove a scope's rows from a shadow, for each file that may have any."""
+        """Return (shard file, DELETE) pairs that remove the rows with given keys or hashes from a shadow table."""
         leg = self._route.legs[number]
         routed = leg.routed(scope, self._shadows[number].strategy)
         if routed is not None:
@@ -226,7 +235,7 @@ class Copies:
         ]
 
     def _commit(self, deletes: list[tuple[int, Operation]], pieces: Sequence[Piece]) -> None:
-        """Run the deletes and insert the pieces into the shadow tables, in one logged transaction."""
+        """Run DELETEs and insert batches of moved rows into the shadow tables, in one logged transaction."""
         operations = list(deletes)
         for piece in pieces:
             leg, file = self._route.legs[piece.leg], self._files[piece.cell]
@@ -259,7 +268,10 @@ def writing(
     check: Callable[[], object] | None = None,
     tables: Sequence[Table] = (),
 ) -> Iterator[dict[int, ShardWriter]]:
-    """Yield writers whose commit survives any failover. `check` is called once `tables` are locked against DDL."""
+    """Yield a writer per shard file, in one transaction that commits on a majority of nodes after the block.
+
+    `check` is called once `tables` are locked against DDL.
+    """
     transactions = context.connections.transactions
     with transactions.changing("") as transaction:
         transaction.modes.add(MAJORITY_MODE)
@@ -283,7 +295,10 @@ def run_on(
 
 
 def _by_cell(connection: duck.Connection, query: str) -> dict[int, list[pa.RecordBatch]]:
-    """Partition a query's rows by their last column, which is removed. Raises errors.Error."""
+    """Run a query, and return its Arrow batches by destination: the last column, which is removed.
+
+    Raises errors.Error.
+    """
     found: dict[int, list[pa.RecordBatch]] = {}
     for batch in duck.arrow_stream(connection, query, None, _BATCH_ROWS):
         if batch.num_rows:
@@ -303,7 +318,7 @@ def _check_cell(leg: Leg, cell: int) -> None:
 
 
 def _on(file: int, leg: Leg) -> str:
-    """Return the qualified SQL name of a leg's table in one shard file."""
+    """Return the qualified SQL name, in one shard file, of a table that is being resharded."""
     return table_on(file, leg.table.schema, leg.table.name)
 
 

@@ -23,7 +23,7 @@ _INTEGERS = re.compile(r"U?(?:TINYINT|SMALLINT|INTEGER|BIGINT|HUGEINT)")
 
 
 def can_be_named(table: Table, keys: Collection[Hashable]) -> bool:
-    """Return whether `keys` can be expressed as a condition. That is never so for a table without a shard key."""
+    """Return whether shard key values can be written as SQL literals; False for a table without a shard key."""
     if not table.shard_key:
         return False
     try:

@@ -138,7 +138,7 @@ class Site:
         self._epoch = epoch
 
     def describe(self, names: Sequence[TableKey]) -> list[tuple[Any, ...]]:
-        """Return the serialized blueprints of tables."""
+        """Return the serialized definitions of tables, with their keys and indexes, to create copies from."""
         with self._gateway.internal_connection(about_rows=False) as connection:
             tables = self._tables(names)
             for table in tables:
@@ -146,14 +146,20 @@ class Site:
             return [declared_blueprint(connection, table).packed() for table in tables]
 
     def legacy(self, names: Sequence[TableKey]) -> list[TableKey]:
-        """Return those of the tables that have no bare shards. Raises OperationalError if they cannot get any yet."""
+        """Return those of the named tables whose shards are in the old format, with DuckDB's own keys and indexes.
+
+        Raises OperationalError unless all nodes are upgraded to support the new format.
+        """
         table_format.check_upgraded(self._gateway)
         return [table.key for table in self._tables(names) if not table.has_bare_shards]
 
     def count(
         self, names: Sequence[TableKey], places: Sequence[str]
     ) -> list[tuple[int, int | None, int, int]]:
-        """Return (local shard, new place, rows, bytes) counts. `places` holds each table's placement expression."""
+        """Count tables' rows by destination, and return (current shard, new shard or group, rows, bytes) tuples.
+
+        `places` holds each table's SQL expression for a row's destination.
+        """
         found = []
         statistics = self._gateway.statistics
         with self._context.connections.reader(None) as connection:
@@ -194,13 +200,16 @@ class Site:
             shadows.make(self._context, shadow, stored, is_group=is_group)
 
     def keep(self, names: tuple[TableKey, ...]) -> None:
-        """Join a task as a retained group, whose tables are their own shadows."""
+        """Record in the catalog that this group takes part in a resharding task, but keeps its tables in place."""
         with shadows.changing_catalog(self._gateway):
             self._check_may_make()
             self._save_shadow(Shadow(self._task, names, tuple(self._tables(names)), self._epoch))
 
     def claim(self, packed_route: tuple[Any, ...]) -> None:
-        """Record the epoch, lift any fence, and start tracking written keys (`steps.Claim`)."""
+        """Begin a resharding attempt here: record its epoch, unblock the tables and start tracking written keys.
+
+        An epoch that is not newer than the recorded one is refused (`steps.Claim`).
+        """
         route = Route.unpacked(packed_route)
         with shadows.changing_catalog(self._gateway):
             shadow = self._shadow()
@@ -219,7 +228,7 @@ class Site:
             self._save_shadow(replace(shadow, epoch=self._epoch, is_closed=False))
 
     def take(self) -> dict[int, list[Hashable] | None]:
-        """Return the keys written since the previous call, by family (`steps.Take`)."""
+        """Return the shard keys written since the last call, per set of linked tables; None where they are unknown."""
         claim = self.check()
         tables = [claim.route.legs[legs[0]].table for legs in claim.route.families]
         return {
@@ -230,14 +239,14 @@ class Site:
     def fill(
         self, leg: int, shards: Sequence[int], at: tuple[int, int, int], rows: int
     ) -> tuple[tuple[int, ...], list[tuple[Any, ...]]]:
-        """Read the next rows of the backfill, and return the following cursor and the rows as pieces."""
+        """Read the next rows of a resharding backfill; return the new cursor and the rows, batched by destination."""
         following, pieces = self._copies().fill(leg, shards, Cursor(*at), rows)
         return tuple(following), list(map(tuple, pieces))
 
     def add(self, pieces: Sequence[tuple[Any, ...]]) -> None:
-        """Append pieces from `fill`, unless a legacy key rejects them.
+        """Insert batches of backfilled rows into the shadow tables, ignoring a constraint violation.
 
-        The comparison finds missing and duplicate rows.
+        The later checksum comparison finds missing and duplicate rows.
         """
         with suppress(IntegrityError):
             self._copies().write(None, [Piece(*piece) for piece in pieces])
@@ -252,27 +261,30 @@ class Site:
                     store.checkpoint()
 
     def digests(self, scope: tuple[Any, ...], bits: int, of_shadows: bool) -> list[bytes]:
-        """Return the per-bucket digests of a scope (`Copies.digests`)."""
+        """Return row counts and checksums per hash bucket, for the rows to move or for their resharded copies."""
         return self._copies().digests(Scope(*scope), bits, of_shadows=of_shadows)
 
     def read(self, scope: tuple[Any, ...], most_rows: int | None) -> list[tuple[Any, ...]] | None:
-        """Return the rows of a scope that must move, or None if there are too many (`steps.Read`)."""
+        """Return the rows with given keys or hashes that resharding moves, serialized, or None if too many."""
         pieces = self._copies().read(Scope(*scope), most_rows)
         return None if pieces is None else list(map(tuple, pieces))
 
     def write(self, scope: tuple[Any, ...], pieces: Sequence[tuple[Any, ...]]) -> None:
-        """Replace a scope's rows in the shadows (`steps.Write`)."""
+        """Replace the shadow tables' rows that have given keys or hashes with these batches of rows."""
         self._copies().write(Scope(*scope), [Piece(*piece) for piece in pieces])
 
     def fence(self, timeout_s: float) -> str:
-        """Try to fence the tables (`steps.Fence`). Return a description of the blocker, or "" on success."""
+        """Wait for open transactions, and then block new statements on the tables for a resharding cutover.
+
+        Return "" on success, or else a description of the blocker (`steps.Fence`).
+        """
         with shadows.changing_catalog(self._gateway):
             if self._gateway.catalog.uncommitted is not None:
                 return "a transaction has uncommitted DDL"
             return self._run_exclusively(timeout_s, self.close)
 
     def drain(self, timeout_s: float) -> str:
-        """Wait for the open transactions without setting a fence. Return "", or on a timeout the blocker."""
+        """Wait for the open transactions to end. Return "", or on a timeout a description of the blocker."""
         return self._run_exclusively(timeout_s, lambda: None)
 
     def _run_exclusively(self, timeout_s: float, work: Callable[[], None]) -> str:
@@ -289,13 +301,13 @@ class Site:
         return ""
 
     def close(self) -> None:
-        """Make new statements on the tables wait."""
+        """Mark the tables being resharded as closed in the catalog, so that new statements on them wait."""
         with shadows.changing_catalog(self._gateway):
             self.check()
             self._save_shadow(replace(self._shadow(), is_closed=True))
 
     def unfence(self) -> None:
-        """Lift the fence, if there is one (`steps.Unfence`)."""
+        """Let statements use the tables again after an abandoned cutover. A superseded attempt is refused."""
         with shadows.changing_catalog(self._gateway):
             shadow = self._shadow()
             if shadow.epoch != self._epoch:
@@ -303,9 +315,9 @@ class Site:
             self._save_shadow(replace(shadow, is_closed=False))
 
     def swap(self, switch: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
-        """Swap in the shadows for the decision numbered `switch` (`steps.Swap`).
+        """Replace this database's live tables with their resharded copies, delete moved rows, and unblock them.
 
-        See `shadows.open_swapped` for `trims`.
+        This happens once for the cutover numbered `switch` (`steps.Swap`). See `shadows.open_swapped` for `trims`.
         """
         gateway = self._gateway
         with shadows.changing_catalog(gateway):
@@ -325,7 +337,7 @@ class Site:
         shadows.open_swapped(self._context, self._task, trims)
 
     def drop(self) -> None:
-        """Drop the shadows, and refuse to create any for this epoch or an older one."""
+        """Drop a resharding task's shadow tables here, and refuse to create any for this attempt or an older one."""
         shadow = self._gateway.catalog.resharding.shadow(self._task)
         if shadow is not None and shadow.epoch > self._epoch:
             raise _superseded()
@@ -333,7 +345,10 @@ class Site:
         shadows.drop(self._context, self._task, self._epoch)
 
     def check(self) -> _Claim:
-        """Return this epoch's claim. Raise an error if it was superseded, may have missed writes, or predates DDL."""
+        """Return this resharding attempt's routing and write tracking, after checking that they are still valid.
+
+        Raise an error if the attempt was superseded, may have missed writes, or predates DDL.
+        """
         claim = self._claims.get(self._task)
         if claim is None or claim.epoch != self._epoch or not claim.watch.is_whole:
             raise _superseded()
@@ -342,13 +357,13 @@ class Site:
         return claim
 
     def _check_may_make(self) -> None:
-        """Refuse to create shadows if the task already has some here, or this epoch has been dropped."""
+        """Refuse to create shadow tables if the task already has some here, or this attempt has been cleaned up."""
         resharding = self._gateway.catalog.resharding
         if self._epoch <= resharding.dropped_epoch or resharding.shadow(self._task) is not None:
             raise _superseded()
 
     def _copies(self) -> Copies:
-        """Check this attempt's claim, and return the object that reads its tables and writes its shadows."""
+        """Check that this resharding attempt is current, and return the object that reads and writes its rows."""
         route, catalog, shadow = self.check().route, self._gateway.catalog, self._shadow()
         files = shadows.own_files(catalog, shadow.tables[0]) if shadow.tables else {}
         return Copies(
@@ -367,18 +382,18 @@ class Site:
         return shadow
 
     def _tables(self, names: Sequence[TableKey]) -> list[Table]:
-        """Look up local tables by name. If one is gone, raise an error that replans the task."""
+        """Look up this database's tables by name. If one is gone, raise an error that replans the resharding task."""
         tables = [table for name in names if (table := self._gateway.catalog.table(*name)) is not None]
         if len(tables) < len(names):
             raise outdated_task_error("a table no longer exists")
         return tables
 
     def _save_shadow(self, shadow: Shadow) -> None:
-        """Store the task's shadow record, with its epoch and fence, in this database's catalog."""
+        """Save in the catalog a task's shadow tables, its attempt number, and whether its tables are blocked."""
         shadows.amend(self._gateway, lambda resharding: resharding.with_shadow(shadow))
 
     def _release(self) -> None:
-        """Drop the task's claim on this site, if any, and stop tracking the keys that commits write."""
+        """Forget the task's current resharding attempt here, if any, and stop tracking the keys that commits write."""
         claim = self._claims.pop(self._task, None)
         if claim is not None:
             self._gateway.transactions.watches.end(claim.watch)

@@ -61,7 +61,10 @@ class Leg:
 
     @property
     def identity_sql(self) -> list[str]:
-        """Return identity expressions that Arrow can carry, and that are equal exactly if their hashes are."""
+        """Return an SQL expression for each column that identifies a row, normalized for hashing and for Arrow.
+
+        Their values are equal exactly if their hashes are.
+        """
         return [_exact(column, _as_equal(column)) for column in self.columns(self.identity)]
 
     @property
@@ -75,11 +78,11 @@ class Leg:
         return f"system.main.hash(system.main.hash({', '.join(values)}))"
 
     def bucket_sql(self, bits: int) -> str:
-        """Return an expression for the lowest `bits` of a row's identity hash."""
+        """Return SQL for a row's checksum bucket: the lowest `bits` of the hash of its identifying columns."""
         return f"(system.main.hash({', '.join(self.identity_sql)}) & {(1 << bits) - 1}::UBIGINT)"
 
     def within(self, scope: Scope) -> str:
-        """Return a condition that selects a scope's rows by a full scan."""
+        """Return an SQL condition that selects the rows with given shard keys or hash buckets, by a full scan."""
         conditions = [] if scope.keys is None else [keys.joined(self.table, scope.keys)]
         if scope.bits:
             # DuckDB parses a list in a string many times faster than the same number of literals.
@@ -88,9 +91,9 @@ class Leg:
         return " AND ".join(conditions) or "true"
 
     def routed(self, scope: Scope, strategy: Strategy) -> dict[int, str] | None:
-        """Return an indexable condition for each shard of `strategy` that may have rows of a scope.
+        """Map each shard that may have the selected shard keys to an indexable SQL condition for them.
 
-        Return None unless the scope consists of a few keys that determine the shard.
+        Return None unless the selection consists of a few keys that determine the shard under `strategy`.
         """
         if scope.keys is None or scope.bits or len(scope.keys) > _LISTED_KEYS:
             return None
@@ -116,15 +119,18 @@ class Route:
     trimmed: tuple[int, ...]
 
     def stays_sql(self, shard: int) -> str:
-        """Return the `STAYS` select item for the rows of a local shard."""
+        """Return a select item with a shard's number in the new layout if it stays in place, or else NULL."""
         return f"{'NULL' if self.stays[shard] is None else self.stays[shard]}::INTEGER AS {STAYS}"
 
     def travels_sql(self, leg: Leg) -> str:
-        """Return the condition for rows that must move."""
+        """Return the SQL condition for rows that resharding must copy, since they do not stay in a retained shard."""
         return f"({STAYS} IS NULL OR {leg.place_sql} IS DISTINCT FROM {STAYS})" if self.kept else "true"
 
     def cell_sql(self, leg: Leg) -> str:
-        """Return an expression for the cell of a row that must move."""
+        """Return SQL for a moving row's destination shard, numbered across all target groups.
+
+        It is negative if the row has no shard, or the plan did not foresee its move.
+        """
         cell = f"{leg.place_sql} * {self.shards} + {leg.shard_sql}"
         if self.kept:
             whole = [place for place in self.kept if place not in self.trimmed]
@@ -142,12 +148,12 @@ class Route:
 
     @classmethod
     def unpacked(cls, values: tuple[Any, ...]) -> Route:
-        """Rebuild a route from the output of `packed`."""
+        """Rebuild a resharding route, with its tables and destination SQL, from a tuple of serialized values."""
         return cls(tuple(Leg(table_from_json(table), *rest) for table, *rest in values[0]), *values[1:])
 
 
 def outdated_task_error(why: str) -> OperationalError:
-    """Return the error that reports unusable shadows, after which the task is replanned."""
+    """Return the error that says that a resharding task's plan is out of date, so that it is planned again."""
     return OperationalError(f"the plan of the task is out of date: {why}", sqlstate="55000").because(
         Reason.OUTDATED_TASK
     )
@@ -167,12 +173,15 @@ def is_outdated(error: Error) -> bool:
 
 
 def _listed(places: Collection[int]) -> str:
-    """Return place numbers as the items of an SQL IN list, or NULL if there are none."""
+    """Return shard or group numbers as the items of an SQL IN list, or NULL if there are none."""
     return ", ".join(map(str, places)) or "NULL"
 
 
 def _as_equal(column: Column) -> str:
-    """Normalize values that DuckDB treats as equal, since replicas may store different ones (`storage/checksum.py`)."""
+    """Return SQL for a column that normalizes equal floats and intervals, such as -0.0 and 0.0, for hashing.
+
+    Replicas may store different ones (`storage/checksum.py`).
+    """
     name = quote_identifier(column.name)
     if column.type in ("FLOAT", "DOUBLE"):
         return f"({name} + 0)"

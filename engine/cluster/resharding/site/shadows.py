@@ -39,7 +39,10 @@ def changing_catalog(gateway: Gateway) -> Iterator[None]:
 
 
 def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None:
-    """Apply `amended`, which may raise, to the catalog's tasks and shadows. Raises errors.Error."""
+    """Apply a function to the catalog's resharding state under the write lock, and save any change.
+
+    The function may raise. Raises errors.Error.
+    """
     with changing_catalog(gateway):
         after = amended(gateway.catalog.resharding)
         if after != gateway.catalog.resharding:
@@ -47,12 +50,12 @@ def amend(gateway: Gateway, amended: Callable[[Resharding], Resharding]) -> None
 
 
 def live_tables(catalog: Catalog, shadow: Shadow) -> list[Table]:
-    """Return a task's live tables in this database, which has either all of them or none."""
+    """Return the catalog entries of the tables that a task reshards, or [] if this database does not store them."""
     return [table for name in shadow.names if (table := catalog.table(*name)) is not None]
 
 
 def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
-    """Map a shadow's shards to their files, omitting files that the live table uses."""
+    """Map the shards of a table's resharded copy to their files, omitting files that the live table uses."""
     live = catalog.tables.get(table.key)
     return {
         shard: file
@@ -62,7 +65,10 @@ def own_files(catalog: Catalog, table: Table) -> dict[int, int]:
 
 
 def choose_files(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, int]) -> tuple[int, ...]:
-    """Choose the files for new shadows. `kept` maps a shadow shard to the live shard whose file it retains."""
+    """Return a file number for each shard of resharded copies of tables, avoiding the live tables' files.
+
+    The exception is `kept`, which maps a new shard to the live shard whose file it retains.
+    """
     strategy = tables[0].strategy
     live = [found for table in tables if (found := catalog.tables.get(table.key)) is not None]
     taken = {file for table in live for file in table.placements} | catalog.reference_shadow_files
@@ -79,7 +85,7 @@ def choose_files(catalog: Catalog, tables: Sequence[Table], kept: Mapping[int, i
 
 
 def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: bool) -> list[Blueprint]:
-    """Return the blueprints of new shadows, with bare shards where that is possible."""
+    """Return new shadow tables' definitions, with keys and indexes moved from DuckDB to the catalog if possible."""
     parents = {(one.table.key[0], name) for one in declared for name in one.parents}
 
     def is_bare(one: Blueprint) -> bool:
@@ -92,7 +98,10 @@ def as_stored(gateway: Gateway, declared: Sequence[Blueprint], *, keeps_shards: 
 
 
 def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, is_group: bool) -> None:
-    """Add a shadow to the catalog and create its tables. The caller holds the write lock. Raises errors.Error."""
+    """Record a resharding task's shadow tables in the catalog, and create them empty in their shard files.
+
+    The caller holds the write lock. Raises errors.Error.
+    """
     gateway = context.gateway
     files = sorted(own_files(gateway.catalog, shadow.tables[0]).values()) if shadow.tables else []
     for file in files:
@@ -112,7 +121,7 @@ def make(context: Context, shadow: Shadow, blueprints: Sequence[Blueprint], *, i
 
 
 def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -> Catalog:
-    """Return the catalog with a shadow and its live tables swapped."""
+    """Return the catalog after a cutover: the resharded copies are live, and the old tables are their shadows."""
     before, live = catalog, live_tables(catalog, shadow)
     resharding = catalog.resharding.with_shadow(
         replace(shadow, tables=tuple(live), switch=switch, is_closed=is_closed)
@@ -131,7 +140,10 @@ def swapped(catalog: Catalog, shadow: Shadow, switch: int, *, is_closed: bool) -
 
 
 def update_views(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
-    """Update the gateway's views after the catalog from `swapped` has been published. Raises errors.Error."""
+    """Recreate the DuckDB views through which queries read tables, after a resharding cutover.
+
+    Raises errors.Error.
+    """
     after = gateway.catalog
     for name in shadow.names:
         if name in before.tables and name not in after.tables:
@@ -144,9 +156,9 @@ def update_views(gateway: Gateway, before: Catalog, shadow: Shadow) -> None:
 
 
 def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, Sequence[str]]]) -> None:
-    """Remove the data that must not be visible after a switch, and open the tables. Raises errors.Error.
+    """After a resharding cutover, delete the rows that have moved away, and let statements use the tables again.
 
-    `trims` pairs each retained shard (None for all) with a condition per table for the rows that have moved away.
+    `trims` pairs each retained shard (None for all) with a condition per table for those rows. Raises errors.Error.
     """
     gateway = context.gateway
     shadow = gateway.catalog.resharding.shadow(task)
@@ -172,7 +184,10 @@ def open_swapped(context: Context, task: int, trims: Sequence[tuple[int | None, 
 
 
 def drop(context: Context, task: int, epoch: int) -> None:
-    """Drop a task's shadow, if it has one, together with its fence. Raises errors.Error."""
+    """Drop a resharding task's shadow tables, if any, from the files and the catalog, and unblock its tables.
+
+    Raises errors.Error.
+    """
     gateway = context.gateway
     with changing_catalog(gateway):
         shadow = gateway.catalog.resharding.shadow(task)

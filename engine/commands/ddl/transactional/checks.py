@@ -23,7 +23,10 @@ _FORCE_EVALUATION = "system.main.hash({0}) = system.main.hash([{0}][1])"
 
 
 def failing_checks(gateway: Gateway, blueprint: Blueprint, rows_on: Callable[[int], str]) -> list[str]:
-    """Return the blueprint's CHECKs that some row fails. `rows_on` names a shard's table. Raises errors.Error."""
+    """Return the SQL of a table's CHECK constraints that some existing row fails now. Raises errors.Error.
+
+    `rows_on` gives the name of the table that has a shard's rows.
+    """
     text, homes = blueprint.columns_sql.removesuffix(")"), blueprint.table.homes
     items = (item for item in items_of(significant(text)) if item[0].upper == "CHECK")
     checks = (text[item[0].start : item[-1].end] for item in items)

@@ -37,9 +37,10 @@ _TRIAL = "duckraft_trial"
 def with_images(
     gateway: Gateway, uncommitted: Uncommitted, tables: Iterable[Table], *, with_rows: bool
 ) -> Uncommitted:
-    """Return `uncommitted` with images of `tables` added, copying rows where necessary.
+    """Return a transaction's DDL undo record with these tables' current definitions added, for ROLLBACK.
 
-    `with_rows` means that they are about to lose rows or values. The caller holds the write lock. Raises errors.Error.
+    `with_rows` means that they are about to lose rows or values, so their rows are copied too. The caller holds the
+    write lock. Raises errors.Error.
     """
     waiting, seen = [(table, with_rows) for table in tables], set()
     while waiting:
@@ -61,7 +62,7 @@ def with_images(
 
 
 def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncommitted:
-    """Copy a table's rows if an image still relies on the live table for them, and return the updated `uncommitted`."""
+    """Back up a table's rows on its shards if a DDL rollback needs them, and return the updated undo record."""
     images = list(uncommitted.all_images())
     relying = [image for image in images if image.key == table.key and not image.copy]
     if not relying:
@@ -76,7 +77,7 @@ def with_copy(gateway: Gateway, uncommitted: Uncommitted, table: Table) -> Uncom
 
 
 def matches_image(gateway: Gateway, image: Image, table: Table) -> bool:
-    """Return whether a table still matches its image, so that it need not be restored."""
+    """Return whether a table is as it was saved before a transaction's DDL, so that ROLLBACK can leave it."""
     if image.copy:
         return False
     with gateway.internal_connection() as connection:
@@ -84,7 +85,7 @@ def matches_image(gateway: Gateway, image: Image, table: Table) -> bool:
 
 
 def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[tuple[int, str]]:
-    """Yield (shard, statement) pairs that recreate dropped tables from their images and copies."""
+    """Yield (shard, SQL) pairs that recreate and refill tables as they were saved before a transaction's DDL."""
     blueprints = {image.key: (_blueprint(image), image.copy) for image in images}
     parents: dict[Key, set[Key]] = {
         key: {(key[0], parent) for parent in blueprint.parents} & blueprints.keys()
@@ -105,7 +106,10 @@ def restore_statements(gateway: Gateway, images: Collection[Image]) -> Iterator[
 
 
 def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -> Blueprint:
-    """Disable any CHECK that the copied rows now fail, as after a time zone change, since the rows matter more."""
+    """Return the definition of a table to restore, with each CHECK that its saved rows now fail disabled.
+
+    That can happen after a time zone change, and the rows matter more. A warning is logged.
+    """
     for check in failing_checks(gateway, blueprint, lambda home: _copy_on(home, copy)):
         log.warning(
             'restored table "%s" without %s because some of its rows violate it', blueprint.table.name, check
@@ -115,7 +119,7 @@ def _without_failing_checks(gateway: Gateway, blueprint: Blueprint, copy: int) -
 
 
 def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[int, str]]:
-    """Return (shard, statement) pairs that drop all copies that `kept` does not need."""
+    """Return (shard, SQL) pairs that drop the backup tables for DDL rollback, except those that `kept` needs."""
     needed = set() if kept is None else {f"{_COPY}{image.copy}" for image in kept.all_images()}
     with gateway.internal_connection(about_rows=False) as connection:
         found = tables_with_prefix(connection, _SCHEMA, _COPY)
@@ -127,7 +131,10 @@ def dropping_copies(gateway: Gateway, kept: Uncommitted | None) -> list[tuple[in
 
 
 def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
-    """Return a restorable table's blueprint, and the tables linked by DuckDB's foreign keys. Raises errors.Error."""
+    """Check that ROLLBACK could recreate a table; return its definition and the tables to restore with it.
+
+    These are the tables linked by DuckDB's own foreign keys. Raises errors.Error.
+    """
     with gateway.internal_connection() as connection:
         blueprint = blueprint_of(connection, table)
         if table.name.lower() in blueprint.parents:
@@ -147,7 +154,10 @@ def _taken(gateway: Gateway, table: Table) -> tuple[Blueprint, list[Table]]:
 
 
 def _try(gateway: Gateway, connection: duck.Connection, blueprint: Blueprint) -> None:
-    """Raise NotSupportedError if a table cannot be created from its blueprint, which may call a dropped macro."""
+    """Create a table from its saved definition on trial, and raise NotSupportedError if that fails.
+
+    The definition may call a dropped macro, for example.
+    """
     home = blueprint.table.placements[0]
     use_shard(connection, home)
     duck.begin(connection)

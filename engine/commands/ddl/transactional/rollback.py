@@ -39,7 +39,7 @@ class CatalogUndo:
         self._gateway = gateway
 
     def admit(self, keys: Set[Key], version: int) -> None:
-        """Commit or undo an ended transaction's DDL, but only if a statement on `keys` needs that.
+        """Before a statement uses the tables `keys`, commit or undo any ended transaction's DDL that affects them.
 
         That may be slow or fail. Raises MovedError if there is uncommitted DDL and the catalog is no longer at
         `version`.
@@ -130,7 +130,10 @@ def _is_committed(gateway: Gateway) -> bool:
 
 
 def _conclude(gateway: Gateway, kept: Uncommitted | None) -> None:
-    """Drop the copies that are no longer needed; then all but `kept` counts as committed. Raises errors.Error."""
+    """Finalize transactional DDL: drop the unneeded backup tables, and cut the catalog's undo record to `kept`.
+
+    All other DDL then counts as committed. Raises errors.Error.
+    """
     dropping = dropping_copies(gateway, kept)
     if dropping:
         with gateway.writing() as transactions, transactions.atomic(sorted(dict(dropping))) as writers:
@@ -140,7 +143,10 @@ def _conclude(gateway: Gateway, kept: Uncommitted | None) -> None:
 
 
 def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
-    """Roll back to a level, dropping tables before their dependencies and restoring them after. Raises errors.Error."""
+    """Undo a transaction's DDL since a savepoint level, or all of it at 0, restoring tables and other objects.
+
+    Tables are dropped before their dependencies, and restored after them. Raises errors.Error.
+    """
     if gateway.catalog.pending is not None:
         before = gateway.catalog
         redo(gateway)
@@ -165,7 +171,7 @@ def _undo(gateway: Gateway, uncommitted: Uncommitted, level: int) -> None:
 
 
 def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> list[Image]:
-    """Drop the tables created or changed since a level, and return the images of those to restore."""
+    """Drop the tables created or altered since a savepoint, and return the saved states of those to restore."""
     before, images = uncommitted.levels[level].before, uncommitted.images_at(level)
     changed = [
         table
@@ -188,7 +194,10 @@ def _drop_changed(gateway: Gateway, uncommitted: Uncommitted, level: int) -> lis
 
 
 def _restore_definitions(gateway: Gateway, before: Catalog, changed: Mapping[Key, Sequence]) -> None:
-    """Restore all objects that are not on the shards. `changed` holds the altered or dropped sequences."""
+    """Roll views, macros, types, schemas, sequences and distributed tables' entries back to an earlier catalog.
+
+    `changed` holds the altered or dropped sequences.
+    """
     now = gateway.catalog
     drawn = {one.key: one for one in now.sequences}
     counted = [(one, changed.get(one.key) or drawn.get(one.key, one)) for one in before.sequences]
@@ -222,7 +231,7 @@ def _restored_distributed_tables(before: Catalog, now: Catalog) -> dict[Key, Dis
 
 
 def _restore_tables(gateway: Gateway, before: Catalog, images: list[Image]) -> None:
-    """Recreate tables with their owners, grants and options, as one change."""
+    """Recreate tables and their rows for a DDL rollback, with owners, grants and options, as one change."""
     now = after = gateway.catalog
     for table in before.ready_tables():
         if now.table(*table.key) != table:

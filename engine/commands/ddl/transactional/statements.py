@@ -55,7 +55,7 @@ def in_transaction(context: Context, transaction: Transaction, statement: Statem
 
 
 def _prepared(context: Context, transaction: Transaction, statement: Statement) -> Uncommitted:
-    """Return undo information for the transaction's writes and for the tables that the statement changes in place."""
+    """Save the tables that a transaction has written or its DDL will alter, and return its new undo record."""
     gateway, defining = context.gateway, context.connections.transactions.definitions
     catalog = gateway.catalog
     if any(task.stage is Stage.SWITCHING for task in catalog.resharding.tasks):
